@@ -15,14 +15,14 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, assert_never
 
-from bridge.apply.aliases import AliasSwitcher, IssuedValues
+from bridge.apply.aliases import AliasSwitcher, IssuedCredentialValues
 from bridge.apply.content_dates import content_dates_of, has_only_earlier_values
 from bridge.apply.contents import (
     ContentComparer,
     FileContents,
     create_version_secrets,
     has_content,
-    same_content_labels,
+    labels_naming_equal_secrets,
     stored_files,
 )
 from bridge.apply.label_copies import SwarmWithLabelCopies
@@ -30,7 +30,7 @@ from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.new_flaws import new_flaws
 from bridge.apply.removal import SecretRemover
 from bridge.apply.replaced_versions import versions_replaced_by
-from bridge.apply.unchanged_since import content_unchanged_since
+from bridge.apply.unchanged_since import version_that_introduced_content
 from bridge.apply.version_reader import ReadVersion, version_reader
 from bridge.errors import (
     AnswerLost,
@@ -68,13 +68,13 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, only_renews
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import StoredFile, read_parts
+from bridge.model.stored.docker_secret import StoredFile, read_extra_files
 from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.replaced import write_replaced
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import scaled_to_zero, spec_with_swaps
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import (
     CONTENT,
     CONTENT_ORIGIN,
@@ -90,11 +90,15 @@ from bridge.model.versions.labels import (
 )
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback
-from bridge.servers.label_writes import update_existing_state, write_labels, write_state
-from bridge.servers.rechecks import Rechecks
+from bridge.servers.label_writes import (
+    update_state_config_if_exists,
+    write_labels,
+    write_state_config_labels,
+)
+from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.background import BackgroundWrites, StillRunning
+from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
 from bridge.sources.kinds import kind_of
 
 _MAX_UPDATE_ATTEMPTS = 3
@@ -145,7 +149,7 @@ class Applier:
         tell: Callable[[Outcome], object] = lambda _: None,
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
-        rechecks: Rechecks | None = None,
+        rechecks: PeriodicLoginChecks | None = None,
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
@@ -161,7 +165,7 @@ class Applier:
         self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
         self._remover = SecretRemover(swarm, instance=instance, look=look, clock=clock)
-        self.values = IssuedValues()
+        self.values = IssuedCredentialValues()
         self._switcher = AliasSwitcher(
             vault, swarm, values=self.values, whole=whole, copies=self._copies
         )
@@ -186,12 +190,14 @@ class Applier:
         now = self._clock()
         self._copy_retry_at = {key: at for key, at in self._copy_retry_at.items() if at > now}
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
-            for note in self._copies.plan_copy_updates(view):
+            for note in self._copies.plan_label_copy_updates(view):
                 if stopping() or self._clock() >= now + COPY_SECONDS:
                     return
                 if action_key(note) in self._copy_retry_at:
                     continue
-                outcome = self._attempt(note, partial(self._copies.apply_copy_update, note))
+                outcome = self._run_action_catching_errors(
+                    note, partial(self._copies.apply_label_copy_update, note)
+                )
                 if outcome.result == Result.FAILED:
                     self._copy_retry_at[action_key(note)] = now + COPY_RETRY_DELAY
                     self._on_outcome(outcome)
@@ -217,13 +223,13 @@ class Applier:
 
     def _run_plan(self, plan: Plan, stopping: Callable[[], bool]) -> Iterator[Outcome]:
         # Filter before collecting finished writes: the plan was made without their results.
-        chains = [chain for chain in plan.chains if not self._is_blocked(chain)]
+        chains = [chain for chain in plan.chains if not self._must_wait_for_background_write(chain)]
         deadline, removals = self._clock() + MAX_APPLY_SECONDS, 0
         for action, finish in self._writes.finished():
             if stopping():
                 return
-            yield self._attempt(action, finish)
-        self._remover.end_batch()
+            yield self._run_action_catching_errors(action, finish)
+        self._remover.discard_cached_swarm_read()
         self._batches, self._batched_action_ids = _rollout_records_by_secret(chains), set()
         has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
         self._mirror_seconds = MIRROR_SECONDS_WHILE_QUEUED if has_queue else MIRROR_SECONDS
@@ -233,10 +239,10 @@ class Applier:
                 break
             removals += isinstance(chain[0], RemoveSecret)
             too_many = isinstance(chain[0], RemoveSecret) and removals > MAX_REMOVALS
-            if not (too_many or self._is_blocked(chain)):
+            if not (too_many or self._must_wait_for_background_write(chain)):
                 yield from self._run_chain(chain, stopping)
 
-    def _is_blocked(self, chain: Chain) -> bool:
+    def _must_wait_for_background_write(self, chain: Chain) -> bool:
         return any(map(self._writes.blocks, chain))
 
     def _run_chain(self, chain: Chain, stopping: Callable[[], bool]) -> Iterator[Outcome]:
@@ -246,8 +252,8 @@ class Applier:
             if isinstance(action, CreateSecret) and not self._has_time_to_mirror():
                 return
             try:
-                outcome = self._attempt(action, partial(self._dispatch, action))
-            except StillRunning:
+                outcome = self._run_action_catching_errors(action, partial(self._dispatch, action))
+            except WriteStillRunning:
                 return
             yield outcome
             if outcome.result != Result.DONE:
@@ -262,14 +268,16 @@ class Applier:
             self._mirror_deadline = self._clock() + self._mirror_seconds
         return self._clock() < self._mirror_deadline
 
-    def _attempt(self, action: Action, operation: Callable[[], Outcome]) -> Outcome:
+    def _run_action_catching_errors(
+        self, action: Action, operation: Callable[[], Outcome]
+    ) -> Outcome:
         try:
             return operation()
         except (OutOfSequence, NotFound) as error:
             return Outcome(action, Result.MOVED, str(error))
         except AnswerLost as error:
             return Outcome(action, Result.UNKNOWN, str(error))
-        except (SwarmUnreachable, Cancelled, StillRunning):
+        except (SwarmUnreachable, Cancelled, WriteStillRunning):
             raise
         except BridgeError as error:
             return Outcome(
@@ -286,7 +294,7 @@ class Applier:
     def _dispatch(self, action: Action) -> Outcome:
         if isinstance(action, RemoveSecret):
             return self._remover.remove(action)
-        self._remover.end_batch()
+        self._remover.discard_cached_swarm_read()
         match action:
             case CreateSecret():
                 return self._create_version(action)
@@ -299,11 +307,11 @@ class Applier:
             case RollService():
                 return self._roll_service(action)
             case WakeUpdater():
-                return self._wake_updater(action)
+                return self._wake_swarm_updater_with_label(action)
             case SwitchAlias():
                 return self._switcher.switch(action)
             case NoteState():
-                return self._update_state(action)
+                return self._update_state_config(action)
             case _:
                 assert_never(action)
 
@@ -319,7 +327,7 @@ class Applier:
             fields, lease_labels = split_content_and_lease(kv_fields, action.content.lease)
             data = render_files(fields, action.content)
         except ContentRefused as error:
-            return self._refusal_outcome(action, Reason(error.reason), error.message)
+            return self._outcome_for_refused_content(action, Reason(error.reason), error.message)
         except VaultRefused as error:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
@@ -328,13 +336,15 @@ class Applier:
         comparer = ContentComparer(self._swarm, data)
         read = version_reader(self._vault)
         if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.has_same_bytes):
-            return self._refusal_outcome(action, Reason.CONTENT_DAMAGED, describe_flaws(damage))
+            return self._outcome_for_refused_content(
+                action, Reason.CONTENT_DAMAGED, describe_flaws(damage)
+            )
         labels = {**action.labels, **lease_labels}
         if warning := flaw_warning(flaws):
             labels[FLAWS] = warning
-        return self._store_with_history_labels(action, data, labels, comparer, read)
+        return self._create_secrets_with_history_labels(action, data, labels, comparer, read)
 
-    def _store_with_history_labels(
+    def _create_secrets_with_history_labels(
         self,
         action: CreateSecret,
         data: FileContents,
@@ -351,13 +361,15 @@ class Applier:
         if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
-        labels = labels | same_content_labels(self._swarm, action, data, comparer)
+        labels = labels | labels_naming_equal_secrets(self._swarm, action, data, comparer)
         if action.content.lease:
-            labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
+            labels |= self._lease_manager.label_for_where_role_creates_users(
+                action.content.lease.role
+            )
         dates = content_dates_of(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()
-        since = content_unchanged_since(
+        since = version_that_introduced_content(
             self._vault, action, data, labels.get(SAME_BYTES), read=read
         )
         if since and SAME_BUT_FOR_NEWLINE in labels and has_only_earlier_values(dates, action):
@@ -366,9 +378,11 @@ class Applier:
             labels[CONTENT_ORIGIN] = since.write()
         if replaced := versions_replaced_by(action, since, data, comparer):
             labels[REPLACES] = write_replaced(replaced)
-        return replace(self._store(action, data, labels), content_dates=dates)
+        return replace(self._create_docker_secrets(action, data, labels), content_dates=dates)
 
-    def _store(self, action: CreateSecret, data: FileContents, labels: dict[str, str]) -> Outcome:
+    def _create_docker_secrets(
+        self, action: CreateSecret, data: FileContents, labels: dict[str, str]
+    ) -> Outcome:
         try:
             created = create_version_secrets(self._swarm, action, data, labels)
         except NameTaken:
@@ -376,7 +390,7 @@ class Applier:
         except NotGranted:
             raise
         except SwarmRefused as error:
-            return self._refusal_outcome(action, Reason.SWARM_REFUSED, error.message)
+            return self._outcome_for_refused_content(action, Reason.SWARM_REFUSED, error.message)
         return Outcome(action, Result.DONE, created=created)
 
     def _resolve_name_clash(self, action: CreateSecret, data: FileContents) -> Outcome:
@@ -392,23 +406,29 @@ class Applier:
             # The next read of the swarm shows who holds the name.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
         first = StoredFile(existing[0]["ID"], action.docker_name)
-        if not has_content(self._swarm, {labels.get(FILE, ""): first, **read_parts(labels)}, data):
+        if not has_content(
+            self._swarm, {labels.get(FILE, ""): first, **read_extra_files(labels)}, data
+        ):
             message = f"{action.docker_name} exists with this version's labels and other content"
-            return self._refusal_outcome(action, Reason.CONTENT_DIFFERS, message)
+            return self._outcome_for_refused_content(action, Reason.CONTENT_DIFFERS, message)
         return Outcome(action, Result.DONE)
 
-    def _refusal_outcome(self, action: CreateSecret, reason: Reason, message: str) -> Outcome:
+    def _outcome_for_refused_content(
+        self, action: CreateSecret, reason: Reason, message: str
+    ) -> Outcome:
         verdict = ContentVerdict(action.identity, action.content.shape, reason, message)
         return Outcome(action, Result.REFUSED, message, verdict)
 
     def _write_version_labels(self, action: Annotate) -> Outcome:
         if action.gone and action.gone & {raw["ID"] for raw in self._swarm.services()}:
             return Outcome(action, Result.MOVED, "a service is there again that was missing")
-        if id(action) not in self._batched_action_ids and not self._write_batch(action):
+        if id(action) not in self._batched_action_ids and not self._write_rollout_records_together(
+            action
+        ):
             write_labels(self._swarm, action.secret_id, action.put, action.drop)
         return Outcome(action, Result.DONE)
 
-    def _write_batch(self, action: Annotate) -> bool:
+    def _write_rollout_records_together(self, action: Annotate) -> bool:
         """Write all of the plan's rollout records for one Docker secret in a single request.
 
         Return False if ``action`` is not one of several such records, or if the engine refuses the
@@ -428,7 +448,7 @@ class Applier:
         self._batched_action_ids.update(map(id, records))
         return True
 
-    def _wake_updater(self, action: WakeUpdater) -> Outcome:
+    def _wake_swarm_updater_with_label(self, action: WakeUpdater) -> Outcome:
         def change(spec: dict[str, Any]) -> dict[str, Any]:
             return {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
 
@@ -474,9 +494,9 @@ class Applier:
                     raise
         return Outcome(action, Result.DONE)
 
-    def _update_state(self, action: NoteState) -> Outcome:
+    def _update_state_config(self, action: NoteState) -> Outcome:
         is_creation = not (action.put or action.drop)
-        write = write_state if is_creation else update_existing_state
+        write = write_state_config_labels if is_creation else update_state_config_if_exists
         if not write(self._swarm, self._instance, action.put, action.drop):
             return Outcome(action, Result.MOVED, "the state config is another than was seen")
         return Outcome(action, Result.DONE)
@@ -500,7 +520,7 @@ def _priority_of(chain: Chain) -> int:
 def _rollout_records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:
     """Return the label writes that precede service updates, by the Docker secret's id."""
     notes = (note for *before, last in chains if isinstance(last, RollService) for note in before)
-    return grouped(
+    return group_by_key(
         (note.secret_id, note)
         for note in notes
         if isinstance(note, Annotate) and not (note.drop or note.gone)

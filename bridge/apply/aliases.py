@@ -41,7 +41,7 @@ from bridge.sources.kinds import kind_of
 _ALIAS_DEPLOYED_MESSAGE = "a deploy has named the alias in the meantime"
 
 
-class IssuedValues:
+class IssuedCredentialValues:
     """Keeps the values of issued credentials, to create their aliases later.
 
     Vault returns such a value only once. It is kept while its generation is valid, and in memory
@@ -98,7 +98,7 @@ class AliasSwitcher:
         vault: Vault,
         swarm: WritableSwarm,
         *,
-        values: IssuedValues,
+        values: IssuedCredentialValues,
         whole: Callable[[], AbstractContextManager[None]],
         copies: SwarmWithLabelCopies | None = None,
     ) -> None:
@@ -120,7 +120,7 @@ class AliasSwitcher:
             marks.add(QUARANTINE)
         if not marks.isdisjoint(spec.get("Labels") or {}):
             return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")
-        data = self._confirmed_value(action) if action.creates else {}
+        data = self._checked_value_for_alias(action) if action.creates else {}
         if data is None:
             return Outcome(action, Result.MOVED, "the value of the version is no longer at hand")
         for service_id in action.previous_of:
@@ -140,7 +140,7 @@ class AliasSwitcher:
         self._record_aliases(action.version.id, files_by_alias)
         return Outcome(action, Result.DONE)
 
-    def _confirmed_value(self, action: SwitchAlias) -> FileContents | None:
+    def _checked_value_for_alias(self, action: SwitchAlias) -> FileContents | None:
         """Return the value for a new alias, after checking that the version holds the same bytes.
 
         The value comes from memory or from Vault. Return None if it is no longer available. Raises
@@ -148,7 +148,7 @@ class AliasSwitcher:
         """
         version = action.version
         if kept := self._values.get(version.docker_name):
-            if self._has_content(version, kept):
+            if self._version_has_content(version, kept):
                 return kept
             self._values.forget(version.docker_name)  # another bridge issued that generation
             return None
@@ -160,14 +160,14 @@ class AliasSwitcher:
         with suppress(ContentRefused):
             content_fields, _ = split_content_and_lease(fields, action.content.lease)
             data = render_files(content_fields, action.content)
-            if self._has_content(version, data):
+            if self._version_has_content(version, data):
                 return data
         raise VaultRefused(
             Reason.ALIAS_OUTDATED,
             f"Vault and the configuration no longer give the bytes of {version.docker_name}",
         )
 
-    def _has_content(self, version: SecretVersion, data: FileContents) -> bool:
+    def _version_has_content(self, version: SecretVersion, data: FileContents) -> bool:
         """Return whether a version holds ``data``; removed Docker secrets are not compared."""
         if data.keys() != version.as_created.files.keys():
             return False
@@ -186,9 +186,9 @@ class AliasSwitcher:
         """
         with suppress(NotFound):
             raw = self._swarm.service(service_id)
-            if _refers_to_any(raw["Spec"], action.removes):
+            if _spec_names_any_alias(raw["Spec"], action.removes):
                 return False
-            if not _refers_to_any(raw.get("PreviousSpec") or {}, action.removes):
+            if not _spec_names_any_alias(raw.get("PreviousSpec") or {}, action.removes):
                 return True  # the switch of another secret has just replaced it
             labels = {**(raw["Spec"].get("Labels") or {}), WOKEN: f"alias {action.removes[0].id}"}
             spec = {**raw["Spec"], "Labels": labels}
@@ -217,10 +217,10 @@ class AliasSwitcher:
             The file name of each alias that now belongs to the version, by the alias's id.
         """
         version = action.version
-        copies = self._copies.copies_for_alias(version)
-        others = self._copies.saved_foreign_labels(version.secret)
+        copies = self._copies.label_copies_for_alias(version)
+        others = self._copies.saved_labels_of_other_tools(version.secret)
         for alias in action.removes:
-            others[alias.name] = self._copies.save_foreign_labels(alias)
+            others[alias.name] = self._copies.save_labels_of_other_tools(alias)
         for alias in action.removes:
             self._swarm.remove_secret(alias.id)
         for alias in action.relabels:
@@ -235,11 +235,12 @@ class AliasSwitcher:
         return files_by_alias
 
 
-def _refers_to_any(spec: Mapping[str, Any], aliases: Collection[Alias]) -> bool:
+def _spec_names_any_alias(spec: Mapping[str, Any], aliases: Collection[Alias]) -> bool:
     container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
     secret_ids = {reference["SecretID"] for reference in container.get("Secrets") or ()}
     return any(alias.id in secret_ids for alias in aliases)
 
 
 # Former names, which are released.
+IssuedValues = IssuedCredentialValues
 Switcher = AliasSwitcher

@@ -42,11 +42,11 @@ def content_dates_of(
     earlier, created = action.earlier_content, action.identity.created
     times: dict[str, str] = {}
     for file in data:
-        if time := _oldest_time_in_swarm(comparer, action, file):
+        if time := _oldest_content_date_in_swarm(comparer, action, file):
             times[file] = time
     for file, time in (
-        *_oldest_times_in_vault(read, action, data),
-        *_times_before_resync(action, data),
+        *_oldest_content_dates_in_vault(read, action, data),
+        *_content_dates_before_resync(action, data),
     ):
         times[file] = min(times.get(file, time), time, key=parse_nanoseconds)
     # A recreated version always gets dates: in the evidence they replace those of its first copy.
@@ -78,7 +78,9 @@ def _is_not_a_rotation(action: CreateSecret, dates: ContentDates) -> bool:
     return parse_nanoseconds(dates.created) <= parse_nanoseconds(earlier.newest_good)
 
 
-def _oldest_time_in_swarm(comparer: ContentComparer, action: CreateSecret, file: str) -> str | None:
+def _oldest_content_date_in_swarm(
+    comparer: ContentComparer, action: CreateSecret, file: str
+) -> str | None:
     """Return when a file first had its new value, as far as existing Docker secrets show that.
 
     The result is None if none of them holds that value.
@@ -95,7 +97,7 @@ def _oldest_time_in_swarm(comparer: ContentComparer, action: CreateSecret, file:
     )
 
 
-def _oldest_times_in_vault(
+def _oldest_content_dates_in_vault(
     read: ReadVersion, action: CreateSecret, data: FileContents
 ) -> Iterator[tuple[str, str]]:
     """Yield each file with the time of the oldest version in Vault that gives the same value."""
@@ -121,7 +123,9 @@ def _oldest_times_in_vault(
             return
 
 
-def _times_before_resync(action: CreateSecret, data: FileContents) -> Iterator[tuple[str, str]]:
+def _content_dates_before_resync(
+    action: CreateSecret, data: FileContents
+) -> Iterator[tuple[str, str]]:
     """Yield each file with its former content date, if `resync` is creating the version again."""
     recreated = action.earlier_content.recreated
     if recreated:

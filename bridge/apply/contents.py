@@ -12,9 +12,9 @@ from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.stored.docker_secret import (
     DockerSecret,
     StoredFile,
+    docker_names_of_extra_files,
     first_file_labels,
-    part_labels,
-    part_names,
+    labels_for_extra_file,
 )
 from bridge.model.versions.labels import SAME_BUT_FOR_NEWLINE, SAME_BYTES, UNCHANGED
 from bridge.servers.swarm.writable import WritableSwarm
@@ -39,8 +39,10 @@ def create_version_secrets(
     """
     files, driver = list(data), action.content.template_driver
     parts = {}
-    for file, name in part_names(action.secret, files, action.docker_name).items():
-        secret_id = swarm.create_secret(name, data[file], part_labels(labels, file), driver)
+    for file, name in docker_names_of_extra_files(action.secret, files, action.docker_name).items():
+        secret_id = swarm.create_secret(
+            name, data[file], labels_for_extra_file(labels, file), driver
+        )
         parts[file] = StoredFile(secret_id, name)
     labels = first_file_labels(labels, files[0], parts)
     secret_id = swarm.create_secret(action.docker_name, data[files[0]], labels, driver)
@@ -77,7 +79,7 @@ class ContentComparer:
         """Return whether a Docker secret has the bytes of a file of the new version."""
         key = stored.id, file
         if key not in self._comparisons:
-            self._comparisons[key] = self._matches_any(stored, [self._data[file]])
+            self._comparisons[key] = self._secret_equals_any_value(stored, [self._data[file]])
         return self._comparisons[key]
 
     holds = has_same_bytes  # released name
@@ -89,16 +91,16 @@ class ContentComparer:
         key = stored.id, file
         if key not in self._newline_comparisons:
             variants = newline_variants(self._data[file])
-            self._newline_comparisons[key] = self._matches_any(stored, variants)
+            self._newline_comparisons[key] = self._secret_equals_any_value(stored, variants)
         return self._newline_comparisons[key]
 
-    def _matches_any(self, stored: StoredFile, values: Iterable[Concealed]) -> bool:
+    def _secret_equals_any_value(self, stored: StoredFile, values: Iterable[Concealed]) -> bool:
         with suppress(SwarmRefused, NotFound):  # it may be gone by now
             return any(self._swarm.holds(*stored, value) for value in values)
         return False
 
 
-def same_content_labels(
+def labels_naming_equal_secrets(
     swarm: WritableSwarm,
     action: CreateSecret,
     data: FileContents,
@@ -120,12 +122,12 @@ def same_content_labels(
     keepable = (pair for version in action.keepable for pair in action.files[version].items())
     kept = dict.fromkeys((*keepable, *action.kept))
     unchanged = ",".join(stored.id for file, stored in kept if is_equal(stored, file))
-    alike = ",".join(_ids_equal_except_newline(action, data, comparer))
+    alike = ",".join(_secret_ids_equal_except_newline(action, data, comparer))
     labels = {SAME_BYTES: identical_id, UNCHANGED: unchanged, SAME_BUT_FOR_NEWLINE: alike}
     return {label: ids for label, ids in labels.items() if ids}
 
 
-def _ids_equal_except_newline(
+def _secret_ids_equal_except_newline(
     action: CreateSecret, data: FileContents, comparer: ContentComparer
 ) -> Iterator[str]:
     """Yield the ids of earlier Docker secrets that equal a new file, ignoring a trailing newline.
@@ -146,4 +148,4 @@ def _ids_equal_except_newline(
 store = create_version_secrets
 holds = has_content
 Comparer = ContentComparer
-likeness = same_content_labels
+likeness = labels_naming_equal_secrets

@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from bridge.decide.versions.copy_holders import CopyHolders, labels_held_for_others
+from bridge.decide.versions.copy_holders import CopyHolders, label_copies_among
 from bridge.errors import NotFound, OutOfSequence
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import Annotate, NoteState
@@ -26,17 +26,17 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import (
     Alias,
-    foreign_labels,
+    labels_of_other_tools,
     read_foreign_labels,
     write_foreign_labels,
 )
-from bridge.model.stored.copies import LabelCopy, latest_copies, write_copy
+from bridge.model.stored.copies import LabelCopy, latest_label_copies, write_label_copy
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import COPY, FOREIGN_LABELS, INSTANCE
 from bridge.model.versions.names import state_config_name
-from bridge.servers.label_writes import update_existing_state, write_labels
+from bridge.servers.label_writes import update_state_config_if_exists, write_labels
 from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
 
 Json = dict[str, Any]
@@ -58,18 +58,20 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
     # --- keeping the copies up to date -----------------------------------------------------------
 
-    def plan_copy_updates(self, view: SwarmView) -> list[Annotate | NoteState]:
+    def plan_label_copy_updates(self, view: SwarmView) -> list[Annotate | NoteState]:
         """Return the writes that bring the copies of versions' labels up to date.
 
         This also stores ``view``, which the other methods use while the next plan is carried out.
         """
         if view is not self._view:
             if view.copies != self._view.copies:
-                copies = latest_copies([view.copies]).values()
-                self._in_state = grouped((copy.labels.get(SECRET, ""), copy) for copy in copies)
+                copies = latest_label_copies([view.copies]).values()
+                self._in_state = group_by_key(
+                    (copy.labels.get(SECRET, ""), copy) for copy in copies
+                )
             before, self._view = self._view, view
-            if _inputs_of_copy_holders(view) != _inputs_of_copy_holders(before):
-                self._refresh_copy_holders()
+            if _inputs_affecting_label_copies(view) != _inputs_affecting_label_copies(before):
+                self._choose_secrets_for_label_copies()
         if view.has_unparsed_objects:
             return []  # a Docker secret that is not understood may be a keeper, or a version
         return [
@@ -77,7 +79,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             *self._state_config_updates(),
         ]
 
-    def _refresh_copy_holders(self) -> None:
+    def _choose_secrets_for_label_copies(self) -> None:
         before, self._copy_holders = self._copy_holders, {}
         for holders in self._copy_holders_in(self._view):
             name = holders.name
@@ -91,7 +93,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def _copy_holders_in(self, view: SwarmView) -> Iterator[CopyHolders]:
         in_specs = frozenset[str]().union(*(service.docker_ids for service in view.services))
         own = (s for s in view.secrets if s.labels.get(INSTANCE) == self._instance)
-        for name, secrets in grouped((s.labels.get(SECRET, ""), s) for s in own).items():
+        for name, secrets in group_by_key((s.labels.get(SECRET, ""), s) for s in own).items():
             # After a rollback a spec may name a removed one, which protects nothing.
             existing = [secret for secret in secrets if not secret.removed]
             yield CopyHolders(
@@ -104,7 +106,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
     def _state_config_updates(self) -> Iterator[NoteState]:
         """Yield the write, if one is due, that updates the state config's copies of labels."""
-        present = labels_held_for_others(self._view.copies)
+        present = label_copies_among(self._view.copies)
         wanted: dict[str, str] = {}
         for name, holders in self._copy_holders.items():
             if holders.in_state_config and self._due[name]:  # its keepers get their copies first
@@ -116,14 +118,16 @@ class SwarmWithLabelCopies(SwarmWrapper):
             why = "it keeps copies of the labels of secrets that no service has"
             yield NoteState("", put, drop, Reason.SUPERSEDED, why)
 
-    def apply_copy_update(self, note: Annotate | NoteState) -> Outcome:
+    def apply_label_copy_update(self, note: Annotate | NoteState) -> Outcome:
         """Write copies of labels, unless they have changed since the write was planned."""
         if isinstance(note, NoteState):
-            is_written = update_existing_state(self._swarm, self._instance, note.put, note.drop)
+            is_written = update_state_config_if_exists(
+                self._swarm, self._instance, note.put, note.drop
+            )
             return Outcome(note, Result.DONE if is_written else Result.MOVED)
         raw = self._swarm.secret(note.secret_id)
-        labels = _labels(raw)
-        if labels_held_for_others(labels) != labels_held_for_others(
+        labels = _spec_labels(raw)
+        if label_copies_among(labels) != label_copies_among(
             self._view.secret_by_id[note.secret_id].labels
         ):
             return Outcome(note, Result.MOVED, "its copies were changed in the meantime")
@@ -135,7 +139,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
     # --- labels for a new alias ------------------------------------------------------------------
 
-    def copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
+    def label_copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
         """Return the copies of versions' labels that a new alias of ``version`` must carry.
 
         The alias gets them when it is created. A deploy may follow at once, after which the alias
@@ -144,7 +148,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         holders = self._copy_holders.get(version.secret)
         return holders.copies | holders.copy_of(version) if holders else {}
 
-    def saved_foreign_labels(self, secret: str) -> dict[str, dict[str, str]]:
+    def saved_labels_of_other_tools(self, secret: str) -> dict[str, dict[str, str]]:
         """Return the saved labels that other tools had put on a secret's aliases, by alias name."""
         holders = self._copy_holders.get(secret)
         return {
@@ -155,18 +159,18 @@ class SwarmWithLabelCopies(SwarmWrapper):
             and holder.id in self._copy_holders[secret].holder_ids
         }
 
-    def save_foreign_labels(self, alias: Alias) -> dict[str, str]:
+    def save_labels_of_other_tools(self, alias: Alias) -> dict[str, str]:
         """Save other tools' labels of an alias on the secret's versions, and return those labels.
 
         Call this before the alias is removed, so that a crash does not lose them.
         """
-        labels = _labels(self._swarm.secret(alias.id))
+        labels = _spec_labels(self._swarm.secret(alias.id))
         label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
-        if text or alias.name in self.saved_foreign_labels(alias.secret):
+        if text or alias.name in self.saved_labels_of_other_tools(alias.secret):
             for holder_id in self._copy_holder_ids(alias.secret, label):
                 if holder_id not in self._view.alias_by_id:
                     self._write_label(holder_id, label, text)
-        return foreign_labels(labels)
+        return labels_of_other_tools(labels)
 
     # --- calls that may concern a removed version ------------------------------------------------
 
@@ -175,7 +179,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
 
         Raises ``NotFound``.
         """
-        if not self._is_removed(secret_id):
+        if not self._is_version_removed(secret_id):
             return self._swarm.secret(secret_id)
         copy = self._latest_copy(secret_id)
         spec = {"Name": copy.name, "Labels": dict(copy.labels)}
@@ -186,18 +190,20 @@ class SwarmWithLabelCopies(SwarmWrapper):
         self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
     ) -> None:
         """Replace all labels of a Docker secret; for a removed version, rewrite their copies."""
-        if not self._is_removed(secret_id):
+        if not self._is_version_removed(secret_id):
             self._swarm.set_secret_labels(secret_id, index, name, labels)
             return
         copy = self._latest_copy(secret_id)
         if copy.revision != index:
             raise OutOfSequence(f"the copy of {name} was changed in the meantime")
-        text = write_copy(replace(copy, labels=labels, revision=index + 1))
+        text = write_label_copy(replace(copy, labels=labels, revision=index + 1))
         holder_ids = self._copy_holder_ids(copy.labels[SECRET], COPY + secret_id)
         written = [self._write_label(holder_id, COPY + secret_id, text) for holder_id in holder_ids]
-        if self._is_in_state_config(secret_id):
+        if self._has_copy_in_state_config(secret_id):
             written.append(
-                update_existing_state(self._swarm, self._instance, {COPY + secret_id: text}, {})
+                update_state_config_if_exists(
+                    self._swarm, self._instance, {COPY + secret_id: text}, {}
+                )
             )
         if not any(written):
             raise NotFound(f"no copy of {name} is left")
@@ -215,18 +221,20 @@ class SwarmWithLabelCopies(SwarmWrapper):
         ):
             for holder_id in self._copy_holder_ids(holders.name, label):
                 self._write_label(holder_id, label, None)
-        if self._is_in_state_config(secret_id):
-            update_existing_state(self._swarm, self._instance, {}, {label: None})
-        if not self._is_removed(secret_id):
+        if self._has_copy_in_state_config(secret_id):
+            update_state_config_if_exists(self._swarm, self._instance, {}, {label: None})
+        if not self._is_version_removed(secret_id):
             self._swarm.remove_secret(secret_id)
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
         """Return whether a Docker secret holds ``data``; if it was removed, compare its alias."""
         if not self._view.exists(secret_id):
-            secret_id, name = self._view.alias_for_removed.get(secret_id, (secret_id, name))
+            secret_id, name = self._view.alias_by_removed_secret_id.get(
+                secret_id, (secret_id, name)
+            )
         return self._swarm.holds(secret_id, name, data)
 
-    def _is_removed(self, secret_id: str) -> bool:
+    def _is_version_removed(self, secret_id: str) -> bool:
         version = self._view.version_by_id.get(secret_id)
         return version is not None and version.removed
 
@@ -235,16 +243,16 @@ class SwarmWithLabelCopies(SwarmWrapper):
         holders = []
         for holder_id in self._copy_holder_ids(version.secret, COPY + secret_id):
             with suppress(NotFound):
-                holders.append(_labels(self._swarm.secret(holder_id)))
-        if self._is_in_state_config(secret_id):
+                holders.append(_spec_labels(self._swarm.secret(holder_id)))
+        if self._has_copy_in_state_config(secret_id):
             config = self._swarm.config(state_config_name(self._instance))
-            holders.append(_labels(config) if config else {})
-        copy = latest_copies(holders).get(secret_id)
+            holders.append(_spec_labels(config) if config else {})
+        copy = latest_label_copies(holders).get(secret_id)
         if copy is None:
             raise NotFound(f"no copy of {version.docker_name} is left")
         return copy
 
-    def _is_in_state_config(self, secret_id: str) -> bool:
+    def _has_copy_in_state_config(self, secret_id: str) -> bool:
         """Return whether the state config has, or is due to get, a copy of a version's labels."""
         version = self._view.version_by_id.get(secret_id)
         holders = self._copy_holders.get(version.secret) if version else None
@@ -280,9 +288,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
         return True
 
 
-def _labels(raw: Json) -> dict[str, str]:
+def _spec_labels(raw: Json) -> dict[str, str]:
     return raw["Spec"].get("Labels") or {}
 
 
-def _inputs_of_copy_holders(view: SwarmView) -> tuple[object, ...]:
+def _inputs_affecting_label_copies(view: SwarmView) -> tuple[object, ...]:
     return view.secrets, view.versions, view.services, view.copies

@@ -24,7 +24,7 @@ from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
-from bridge.apply.aliases import IssuedValues
+from bridge.apply.aliases import IssuedCredentialValues
 from bridge.apply.contents import create_version_secrets
 from bridge.errors import (
     AnswerLost,
@@ -41,7 +41,7 @@ from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Leased, custody_meta, user_label
+from bridge.model.stored.leased import Leased, custody_token_metadata, user_label
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.user_location import USER_LOCATION, UserLocation, user_location_label
 from bridge.model.swarm.view import SwarmView
@@ -49,7 +49,7 @@ from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.labels import RETIRING, VersionOrigin, labels_of, origin_of
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
 from bridge.servers.database_login import log_in
-from bridge.servers.rechecks import Rechecks
+from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites
@@ -95,7 +95,7 @@ def _credential_ids(generations: Iterable[Leased | None]) -> frozenset[str]:
     )
 
 
-def _reason_to_keep(action: TendGeneration, leased: Leased, view: SwarmView) -> str:
+def _reason_not_to_revoke(action: TendGeneration, leased: Leased, view: SwarmView) -> str:
     """Return why a credential must not be revoked after all (I4); empty if it may be."""
     if not leased.retiring:
         return _NOT_MARKED_MESSAGE
@@ -113,7 +113,7 @@ class LeaseManager:
         look: Reads the whole swarm.
         fence: Renews the leader's lease; returns whether that was acknowledged.
         whole: Opens a block that gets a grace period to finish after a stop.
-        writes: Runs the writes to Vault; with it, any method may raise ``StillRunning``.
+        writes: Runs the writes to Vault; with it, any method may raise ``WriteStillRunning``.
     """
 
     def __init__(
@@ -126,11 +126,11 @@ class LeaseManager:
         fence: Callable[[], bool],
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
         writes: BackgroundWrites | None = None,
-        values: IssuedValues | None = None,
-        rechecks: Rechecks | None = None,
+        values: IssuedCredentialValues | None = None,
+        rechecks: PeriodicLoginChecks | None = None,
     ) -> None:
-        self._rechecks = rechecks or Rechecks()
-        self._values = values or IssuedValues()
+        self._rechecks = rechecks or PeriodicLoginChecks()
+        self._values = values or IssuedCredentialValues()
         self._writes = writes or BackgroundWrites(vault)
         self._swarm = swarm
         self._instance = instance
@@ -162,7 +162,7 @@ class LeaseManager:
         prepared = kind_of(action.source).prepare(
             self._vault,
             action,
-            custody_meta(self._instance, action.secret),
+            custody_token_metadata(self._instance, action.secret),
             partial(self._is_static_password_in_use, action.source, except_ids=own_ids),
         )
         if isinstance(prepared, str):
@@ -174,12 +174,14 @@ class LeaseManager:
         )
         with self._grace():
             return self._writes.run(
-                action, prepared.make, partial(self._commit_or_revoke, action, existing_handles)
+                action,
+                prepared.make,
+                partial(self._store_or_revoke_credential, action, existing_handles),
             )
 
     mint = issue  # released name
 
-    def read_user_location_label(self, role: Source) -> dict[str, str]:
+    def label_for_where_role_creates_users(self, role: Source) -> dict[str, str]:
         """Read a database role; return a label that says where it creates and drops its users.
 
         This is for a lease that a pipeline has obtained and written to KV. After an error from
@@ -190,7 +192,7 @@ class LeaseManager:
         except VaultError:
             return {}  # a later poll supplies it
 
-    def _commit_or_revoke(
+    def _store_or_revoke_credential(
         self, action: MintGeneration, existing_handles: frozenset[str], credential: NewCredential
     ) -> Outcome:
         """Store a new credential in a Docker secret, and revoke the credential if that fails.
@@ -207,7 +209,7 @@ class LeaseManager:
                 hint="a cache before Vault repeats its answers: turn it off, or bypass it",
             )
         try:
-            outcome = self._commit(action, credential)
+            outcome = self._store_new_credential(action, credential)
         except (AnswerLost, Cancelled):
             raise  # the Docker secret may have been created, and then needs the credential
         except SwarmUnreachable:
@@ -248,7 +250,7 @@ class LeaseManager:
             and parse_nanoseconds(version.identity.created) >= parse_nanoseconds(created)
         )
 
-    def _commit(self, action: MintGeneration, credential: NewCredential) -> Outcome:
+    def _store_new_credential(self, action: MintGeneration, credential: NewCredential) -> Outcome:
         """Create the Docker secret for a new credential, after a test login if ``precheck`` is set.
 
         A credential whose login is refused is stored too, but set aside.
@@ -291,7 +293,7 @@ class LeaseManager:
         if action.step in (CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY):
             write = self._prepare_renewal(action)
         else:
-            write = self._prepare_fenced_write(action)
+            write = self._prepare_write_and_confirm_lead(action)
         if isinstance(write, str):
             return Outcome(action, Result.MOVED, write)
         done = Outcome(action, Result.DONE)
@@ -302,7 +304,7 @@ class LeaseManager:
 
     tend = renew_or_revoke  # released name
 
-    def _prepare_fenced_write(self, action: TendGeneration) -> _Write | str:
+    def _prepare_write_and_confirm_lead(self, action: TendGeneration) -> _Write | str:
         """Prepare an irreversible write, then renew the leader's lease to be sure of still leading.
 
         Return a function that makes the write, or a message that says why it must not be made.
@@ -324,7 +326,7 @@ class LeaseManager:
         raw = self._swarm.secret(action.secret_id)
         labels = raw["Spec"].get("Labels") or {}
         origin, leased = origin_of(labels), Leased.read(labels)
-        if origin is None or leased is None or not self._is_ours(origin, leased):
+        if origin is None or leased is None or not self._is_our_lease(origin, leased):
             return _NOT_OURS_MESSAGE
         if leased.retiring or leased.ended:
             return "it is being revoked"
@@ -332,7 +334,7 @@ class LeaseManager:
             return partial(self._vault.leases.renew, leased.lease, user=leased.user)
         return partial(self._vault.leases.renew_token, leased.accessor)
 
-    def _is_ours(self, origin: VersionOrigin, leased: Leased) -> bool:
+    def _is_our_lease(self, origin: VersionOrigin, leased: Leased) -> bool:
         """Return whether a Docker secret's labels name a lease that the bridge created or holds."""
         ours = origin.instance == self._instance
         return ours and origin.identity.source.lease_role(leased) is not None
@@ -347,12 +349,12 @@ class LeaseManager:
                 return self._prepare_role_rotation(action, origin, leased, view)
             case CredentialStep.REVOKE_CERTIFICATE:
                 return self._prepare_certificate_revocation(action, origin, leased, view)
-            case _ if not self._is_ours(origin, leased):
+            case _ if not self._is_our_lease(origin, leased):
                 return _NOT_OURS_MESSAGE
             case _ if view.is_credential_shared(action.secret_id):
                 return "another version holds the same lease"
             case CredentialStep.RELEASE:
-                return self._prepare_custody_release(action, leased)
+                return self._prepare_custody_token_revocation(action, leased)
             case _:
                 return self._prepare_lease_revocation(action, leased, view)
 
@@ -371,19 +373,21 @@ class LeaseManager:
     def _prepare_lease_revocation(
         self, action: TendGeneration, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        if reason_to_keep := _reason_to_keep(action, leased, view):
+        if reason_to_keep := _reason_not_to_revoke(action, leased, view):
             return reason_to_keep
         if action.step == CredentialStep.SHORTEN:
             return partial(self._vault.leases.shorten, leased.lease, action.grace)
         return partial(self._vault.leases.revoke, leased.lease)
 
-    def _prepare_custody_release(self, action: TendGeneration, leased: Leased) -> _Write | str:
+    def _prepare_custody_token_revocation(
+        self, action: TendGeneration, leased: Leased
+    ) -> _Write | str:
         """Prepare the revocation of a custody token whose lease has expired or was revoked."""
         leases = self._vault.leases
         token = leases.token(leased.accessor)
         if token is None or leases.lease(leased.lease) is not None:
             return "it is gone, or its lease is there again"
-        if not leases.is_ours(token, custody_meta(self._instance, action.secret)):
+        if not leases.is_ours(token, custody_token_metadata(self._instance, action.secret)):
             return _NOT_OURS_MESSAGE
         return partial(leases.revoke_token, leased.accessor)
 
@@ -397,7 +401,7 @@ class LeaseManager:
         if view.is_credential_shared(action.secret_id):
             return "another version holds the same certificate"
         revoke = partial(kind_of(source).revoke, self._vault, source, leased)
-        return _reason_to_keep(action, leased, view) or revoke
+        return _reason_not_to_revoke(action, leased, view) or revoke
 
     def _prepare_role_rotation(
         self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView

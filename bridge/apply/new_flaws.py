@@ -1,7 +1,7 @@
 """Finds the signs of damage that are new in a version, such as a field that has become empty.
 
-The new version is compared with its *predecessors*, which ``versions_to_compare_flaws`` chooses. A
-flaw that a predecessor had too does not count.
+The new version is compared with its *predecessors*, which ``reference_versions_for_damage_check``
+chooses. A flaw that a predecessor had too does not count.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ def new_flaws(
             if not (f.file in stored and has_same_bytes(stored[f.file], f.file))
         ]
         if remaining:
-            former = _fields_of(version, read)
+            former = _read_kv_fields(version, read)
             remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
 
 
-def _fields_of(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
+def _read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
     if version.identity.is_hand_made or version.identity.source.leased:
         return None
     try:

@@ -39,7 +39,7 @@ READ_VALID_SECONDS = 1.0
 
 
 @dataclass(slots=True)
-class _Batch:
+class _SwarmReadForRemovals:
     """One read of the swarm that several removals share, until a deadline or a count is reached."""
 
     view: SwarmView
@@ -67,11 +67,13 @@ class SecretRemover:
         self._instance = instance
         self._read_swarm = look
         self._clock = clock
-        self._batch: _Batch | None = None
+        self._batch: _SwarmReadForRemovals | None = None
 
-    def end_batch(self) -> None:
+    def discard_cached_swarm_read(self) -> None:
         """Make the next removal read the swarm again, since another action may have changed it."""
         self._batch = None
+
+    end_batch = discard_cached_swarm_read  # released name
 
     def remove(self, action: RemoveSecret) -> Outcome:
         """Remove a Docker secret, unless something needs it."""
@@ -79,10 +81,11 @@ class SecretRemover:
         if batch is None or not batch.removals_left or self._clock() >= batch.valid_until:
             until = self._clock() + READ_VALID_SECONDS
             view = self._read_swarm()
-            batch = self._batch = _Batch(view, until)
+            batch = self._batch = _SwarmReadForRemovals(view, until)
         batch.removals_left -= 1
         if any(
-            stray.id == action.secret_id for stray in batch.view.removable_orphans(self._instance)
+            stray.id == action.secret_id
+            for stray in batch.view.removable_files_without_a_version(self._instance)
         ):
             self._swarm.remove_secret(action.secret_id)
             return Outcome(action, Result.DONE)

@@ -21,7 +21,7 @@ def versions_replaced_by(
         files = version.files
         stays = all(file in files and comparer.has_same_value(files[file], file) for file in data)
         if not stays:
-            replaced[version.id] = version.as_replaced_entry(action.identity)
+            replaced[version.id] = version.as_replaced_version(action.identity)
 
     preceding = action.preceding
     if preceding and preceding.since and since and since.created == preceding.since.created:

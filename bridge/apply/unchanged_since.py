@@ -19,7 +19,7 @@ from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
 
 
-def content_unchanged_since(
+def version_that_introduced_content(
     vault: Vault,
     action: CreateSecret,
     data: FileContents,
@@ -43,16 +43,16 @@ def content_unchanged_since(
     preceding, first = action.preceding, action.identity
     # A rotation and a patch between two polls leave the rotation's own version unmirrored.
     for version in action.unmirrored:
-        if not _has_content(read, version, action, data):
+        if not _vault_version_has_content(read, version, action, data):
             break
         first = version
     if identical_id == preceding.id and _directly_follows(first, preceding.identity):
-        return _extend_unchanged_range(preceding, action)
+        return _origin_of_repeated_content(preceding, action)
     rotated = identical_id is None
     return ContentOrigin(first.version, first.created, rotated, through=action.identity.version)
 
 
-def _extend_unchanged_range(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
+def _origin_of_repeated_content(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
     """Return which version introduced the content that a new version repeats from ``preceding``.
 
     The answer is the same as for ``preceding``. If the rotation to that content is still
@@ -72,7 +72,7 @@ def _directly_follows(version: Identity, other: Identity) -> bool:
     return same_life and version.version == other.version + 1
 
 
-def _has_content(
+def _vault_version_has_content(
     read: ReadVersion, version: Identity, action: CreateSecret, data: FileContents
 ) -> bool:
     try:
@@ -84,4 +84,4 @@ def _has_content(
 
 
 # Former names, which are released.
-since_of = content_unchanged_since
+since_of = version_that_introduced_content

@@ -12,7 +12,7 @@ from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.stack_files import file_warning
+from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
 
 
@@ -45,5 +45,5 @@ def hold_message(
         " otherwise give another `target`, or remove the service from `services`"
     )
     docker_secret = view.secret_by_id.get(hand_made[0].secret_id)
-    warning = file_warning(docker_secret) if docker_secret else None
+    warning = warning_that_deploy_undoes_adoption(docker_secret) if docker_secret else None
     return f"{message}. But first edit the stack: {warning}" if warning else message

@@ -12,7 +12,7 @@ from typing import Any
 
 from bridge.check.causes import refused_content
 from bridge.check.damage import DamageCheck
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.fields import text_of
@@ -64,13 +64,13 @@ def check_values(
     for source, secrets in tree_secrets.items():
         document = documents[source]
         if isinstance(document, Unreadable):
-            yield _hold_finding(secrets, document.reason, document.message)
+            yield _finding_for_held_secrets(secrets, document.reason, document.message)
             continue
         _, current = source.current(document, now)
         if isinstance(current, Identity):
             yield from _check_value(vault, current, secrets, damage)
         elif current:
-            yield _hold_finding(secrets, *current)
+            yield _finding_for_held_secrets(secrets, *current)
 
 
 def _tree_secrets(
@@ -83,13 +83,13 @@ def _tree_secrets(
         return {}  # the check of the swarm reports that
     by_source: defaultdict[Source, dict[str, DesiredSecret]] = defaultdict(dict)
     configured = {secret.name for secret in desired.secrets}
-    for secret in resolve(desired, World(view, swarm_view)).desired.secrets:
+    for secret in resolve_trees_and_labels(desired, World(view, swarm_view)).desired.secrets:
         if secret.name not in configured:
-            by_source[secret.source][_tree_key(secret, desired)] = secret
+            by_source[secret.source][_config_key_of_tree(secret, desired)] = secret
     return by_source
 
 
-def _tree_key(secret: DesiredSecret, desired: Desired) -> str:
+def _config_key_of_tree(secret: DesiredSecret, desired: Desired) -> str:
     """Return the key of the tree that a secret belongs to."""
     for number, tree in enumerate(desired.trees):
         path = tree.place.path_of(secret.source)
@@ -105,7 +105,7 @@ def check_field_names(
     lacking: list[Rule] = []
     for identity, secrets in _current_versions(view, desired, now):
         try:
-            yield from _check_outline(vault, identity, secrets)
+            yield from _check_field_names_of_version(vault, identity, secrets)
         except VaultRefused as error:
             rule = kind_of(identity.source).outline_rule(identity.source)
             if error.reason == Reason.PERMISSION_DENIED and rule:
@@ -136,7 +136,7 @@ def _current_versions(
             yield current, secrets
 
 
-def _check_outline(
+def _check_field_names_of_version(
     vault: Vault, identity: Identity, secrets: SecretsByConfigKey
 ) -> Iterator[Finding]:
     """Check a version's outline: its field names, with placeholders for their values."""
@@ -152,12 +152,15 @@ def _check_outline(
         except ContentRefused as error:
             if error.reason in _DETECTABLE_BY_NAMES or not outline:
                 # The fields that a template uses may depend on the values.
-                certain = not outline or _failing_format(outline, secret.content) != Format.TEMPLATE
+                certain = (
+                    not outline
+                    or _format_of_unrenderable_file(outline, secret.content) != Format.TEMPLATE
+                )
                 level = Level.ERROR if certain else Level.WARNING
-                yield _refusal_finding(error, identity, where, secret, level)
+                yield _finding_for_refused_content(error, identity, where, secret, level)
 
 
-def _failing_format(outline: Mapping[str, Any], content: Content) -> Format:
+def _format_of_unrenderable_file(outline: Mapping[str, Any], content: Content) -> Format:
     """Return the format of the first file that cannot be rendered."""
     for file in content.by_file.values():
         try:
@@ -175,7 +178,7 @@ def _check_value(
         fields = kind_of(source).read_version(vault, identity)
     except VaultRefused as error:
         if error.reason != Reason.PERMISSION_DENIED:  # the source's own check reports that
-            yield _hold_finding(secrets, error.reason, str(error))
+            yield _finding_for_held_secrets(secrets, error.reason, str(error))
         return
     except VaultError as error:
         yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
@@ -189,14 +192,14 @@ def _check_value(
             content, _ = split_content_and_lease(fields, secret.content.lease)
             files = render_files(content, secret.content)
         except ContentRefused as error:
-            yield _refusal_finding(error, identity, where, secret, Level.ERROR)
+            yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
         else:
             message = f"the content of version {identity.version} of {source} was read, and fits"
             flawed = damage.finding(where, secret, identity, content, files)
             yield flawed or Finding(Level.OK, where, message)
 
 
-def _refusal_finding(
+def _finding_for_refused_content(
     error: ContentRefused, identity: Identity, where: str, secret: DesiredSecret, level: Level
 ) -> Finding:
     """Return the finding for a version that does not fit, at the key that it fails."""
@@ -212,7 +215,7 @@ def _refusal_finding(
     return Finding(level, f"{where}.{key}", message, code, cause=cause)
 
 
-def _hold_finding(secrets: SecretsByConfigKey, reason: str, message: str) -> Finding:
+def _finding_for_held_secrets(secrets: SecretsByConfigKey, reason: str, message: str) -> Finding:
     return Finding(Level.ERROR, ", ".join(secrets), f"{reason}: {message}", Exit.HELD)
 
 

@@ -10,7 +10,7 @@ from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.new_flaws import new_flaws
 from bridge.apply.version_reader import version_reader
 from bridge.check.causes import refused_content
-from bridge.decide.versions.damaged import versions_to_compare_flaws
+from bridge.decide.versions.damaged import reference_versions_for_damage_check
 from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
@@ -49,7 +49,7 @@ class DamageCheck:
         with suppress(SwarmError, VaultError):  # other checks report these
             view = self._read_swarm()
             versions = view.versions_of(self._instance, secret.name)
-            earlier = versions_to_compare_flaws(secret.name, identity, versions, view)
+            earlier = reference_versions_for_damage_check(secret.name, identity, versions, view)
             holds = ContentComparer(self._swarm, files).has_same_bytes
             damage = new_flaws(flaws, fields, earlier, version_reader(self._vault), holds)
 

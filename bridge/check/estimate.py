@@ -11,7 +11,7 @@ from rich.filesize import decimal
 from bridge.model.configuration.settings import Settings
 from bridge.model.text.times import duration_text
 from bridge.observe.vault import requests, trigger
-from bridge.observe.vault.pace import LoadShare, PollLoad, PollPeriods, poll_periods_for
+from bridge.observe.vault.pace import PollLoad, PollLoadShare, PollPeriods, poll_periods_for
 from bridge.observe.vault.schedule import LONGEST_PERIOD
 from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 
@@ -24,26 +24,28 @@ _MIN_SAVING_SHARE = 0.1
 """The least share of the requests that a setting must save."""
 
 
-def idle_load_shares(pace: PollPeriods, settings: Settings) -> list[LoadShare]:
+def idle_load_shares(pace: PollPeriods, settings: Settings) -> list[PollLoadShare]:
     """Return all periodic requests but the renewals, which are few and depend on TTLs."""
     parts = list(pace.parts)
     if settings.vault.trigger:
-        parts.append(LoadShare("`poll.trigger`", 1, trigger.PERIOD))
+        parts.append(PollLoadShare("`poll.trigger`", 1, trigger.PERIOD))
     if settings.vault.requests:
-        parts.append(LoadShare("`vault.requests`", 1, requests.PERIOD))
+        parts.append(PollLoadShare("`vault.requests`", 1, requests.PERIOD))
     if settings.vault.status:
         # a heartbeat, and a document is reread
-        parts.append(LoadShare("`vault.status`", 2, HEARTBEAT_INTERVAL))
+        parts.append(PollLoadShare("`vault.status`", 2, HEARTBEAT_INTERVAL))
     return parts
 
 
-def describe_load(parts: Sequence[LoadShare]) -> str:
+def describe_load(parts: Sequence[PollLoadShare]) -> str:
     """Return a sentence on the requests of a day, with the parts that add up to them."""
-    total = sum(map(_daily, parts))
+    total = sum(map(_requests_per_day, parts))
     low, high = (decimal(total * size) for size in AUDIT_BYTES)
     text = f"That makes {total:,} requests and about {low} to {high} of audit log a day"
     if len(parts) > 1:
-        text += f" ({', '.join(f'{_daily(part):,} for {part.subject}' for part in parts)})"
+        text += (
+            f" ({', '.join(f'{_requests_per_day(part):,} for {part.subject}' for part in parts)})"
+        )
     return text
 
 
@@ -59,16 +61,18 @@ def describe_saving(load: PollLoad, settings: Settings) -> str | None:
         ("poll.interval", replace(settings, poll_interval=longer), price),
     )
     for key, changed, caveat in candidates:
-        saved = 1 - _rate(load, changed) / _rate(load, settings)
+        saved = 1 - _idle_requests_per_second(load, changed) / _idle_requests_per_second(
+            load, settings
+        )
         if saved >= _MIN_SAVING_SHARE:
             return f"`{key}: {duration_text(longer)}` saves {100 * saved:.0f} %{caveat}"
     return None
 
 
-def _rate(load: PollLoad, settings: Settings) -> float:
+def _idle_requests_per_second(load: PollLoad, settings: Settings) -> float:
     parts = idle_load_shares(poll_periods_for(load, settings), settings)
     return sum(part.requests / part.period for part in parts)
 
 
-def _daily(part: LoadShare) -> int:
+def _requests_per_day(part: PollLoadShare) -> int:
     return round(part.requests * _DAY / part.period)

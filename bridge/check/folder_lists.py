@@ -46,9 +46,9 @@ def check_folders(units: ReadUnits, view: VaultView) -> Iterator[Finding]:
             groups[unit.folder.mount, reason].append(unit)
     for (mount, reason), group in groups.items():
         yield (
-            _listed_finding(mount, group)
+            _finding_for_polling_by_folder(mount, group)
             if reason is None
-            else _unlisted_finding(mount, reason, group)
+            else _finding_for_polling_by_path(mount, reason, group)
         )
 
 
@@ -82,10 +82,10 @@ def check_polling(
         bound = ". It is less if paths of trees are unused, or read by folder" if in_trees else ""
         yield replace(finding, message=finding.message + bound)
     if settings.vault.trigger:
-        yield _check_trigger(vault, settings.vault.trigger)
+        yield _check_poll_trigger_path(vault, settings.vault.trigger)
 
 
-def _check_trigger(vault: Vault, configured: Trigger) -> Finding:
+def _check_poll_trigger_path(vault: Vault, configured: Trigger) -> Finding:
     path = KvPath(vault.namespace, configured.mount, configured.path)
     try:
         trigger.TriggerReader(configured, vault.namespace).poll(vault)
@@ -114,7 +114,7 @@ def check_period(
     load = load or PollLoad(requests)
     pace = poll_periods_for(load, settings)
     daily = describe_load(idle_load_shares(pace, settings))
-    message = _describe_period(paths, load, pace.longest)
+    message = _describe_poll_period(paths, load, pace.longest)
     if interval is None or pace.period <= interval:
         if saving := describe_saving(load, settings):
             daily += f". Setting {saving}"
@@ -125,7 +125,7 @@ def check_period(
     yield Finding(Level.WARNING, POLLING, f"{message}. {daily}")
 
 
-def _describe_period(paths: int, load: PollLoad, period: float) -> str:
+def _describe_poll_period(paths: int, load: PollLoad, period: float) -> str:
     every = duration_text(round(period, 1))
     if not load.kv_units:
         return f"each role in Vault is polled at least every {every}"
@@ -137,13 +137,15 @@ def _describe_period(paths: int, load: PollLoad, period: float) -> str:
     return f"{subject} in Vault is polled every {every}{together}"
 
 
-def _listed_finding(mount: str, units: list[ReadUnit]) -> Finding:
+def _finding_for_polling_by_folder(mount: str, units: list[ReadUnit]) -> Finding:
     paths, requests = sum(map(len, units)), sum(len(unit.pages) for unit in units)
     times = "one request tells" if requests == 1 else f"{requests} requests tell"
     return Finding(Level.OK, "vault", f"{mount}/: {times} of {paths} paths, folder by folder")
 
 
-def _unlisted_finding(mount: str, reason: UnbatchedReason, units: list[ReadUnit]) -> Finding:
+def _finding_for_polling_by_path(
+    mount: str, reason: UnbatchedReason, units: list[ReadUnit]
+) -> Finding:
     """Report paths that are polled one by one; as a note if the operator can change that."""
     paths = sum(map(len, units))
     message = f"{mount}/: each poll asks for {paths} paths one by one, since {reason}"

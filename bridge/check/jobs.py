@@ -27,9 +27,11 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         names = (reference.secret_name for reference in service.references)
         aliases = {name: by_alias[name] for name in names if name in by_alias}
         if service.scales_to_zero and service.name in listed:
-            yield Finding(Level.NOTE, service.name, _rerun_message(service))
+            yield Finding(Level.NOTE, service.name, _when_job_reruns_message(service))
         elif service.is_job_never_updated and aliases:
-            yield Finding(Level.WARNING, service.name, _hold_message(service, aliases))
+            yield Finding(
+                Level.WARNING, service.name, _job_holds_alias_switch_message(service, aliases)
+            )
 
 
 def check_kind(service: Service, view: SwarmView, rollout: Rollout) -> Iterator[Finding]:
@@ -67,7 +69,7 @@ def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Findi
         yield Finding(Level.WARNING, service.name, message)
 
 
-def _rerun_message(service: Service) -> str:
+def _when_job_reruns_message(service: Service) -> str:
     message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
     if service.started_by_cronjob and service.is_scaled_up_for_each_run:
         return f"{message}: swarm-cronjob runs it again when it is due"
@@ -80,7 +82,7 @@ def _rerun_message(service: Service) -> str:
     return f"{message}; if cron is to start it with `--force`, give it `on_finished_job: hold`"
 
 
-def _hold_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
+def _job_holds_alias_switch_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
     message = (
         f"it names the alias {', '.join(aliases)} and holds its switch, so after a rotation each"
         " deploy brings the former value back"

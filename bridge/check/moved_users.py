@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bridge.decide.credentials.orphaned_users import revocation_miss_of
+from bridge.decide.credentials.orphaned_users import why_user_survives_revocation
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
@@ -16,7 +16,7 @@ def check_moved_users(swarm: SwarmView, vault: VaultView, instance: str) -> Iter
         leased = version.leased
         if version.instance != instance or leased is None or leased.ended:
             continue
-        miss = revocation_miss_of(version, vault)
+        miss = why_user_survives_revocation(version, vault)
         subject = f"the user {leased.user} of {version.docker_name}"
         if leased.user_left:
             message = (

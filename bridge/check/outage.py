@@ -32,11 +32,11 @@ from bridge.report.terminal.rows import abbreviated_list
 from bridge.servers.vault import Vault
 from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.lease_limits import (
-    Limit,
-    custody_limits,
-    custody_period,
-    engine_limit,
+    TtlLimit,
+    custody_token_renewal_period,
+    custody_token_ttl_limits,
     engine_ttls,
+    max_ttl_of_role_mount,
 )
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import certificate_lifetime
@@ -60,7 +60,7 @@ def check_outage(
         swarm: Has the credentials in use, which may date from lower limits than today's.
     """
     reader = OutageToleranceReader(vault, view, now)
-    reserves: dict[str, Limit | None] = {}
+    reserves: dict[str, TtlLimit | None] = {}
     for secret in desired.secrets:
         if secret.source.leased or secret.content.lease:
             reserves[secret.name] = None
@@ -69,7 +69,7 @@ def check_outage(
                 reserves[secret.name] = reader.shortest_tolerance(secret, in_use)
     if reserves:
         level = Level.NOTE if None in reserves.values() else Level.OK
-        yield Finding(level, "outage", _statement(reserves))
+        yield Finding(level, "outage", _describe_tolerated_outage(reserves))
 
 
 def _versions_in_use(swarm: SwarmView, instance: str, name: str) -> list[SecretVersion]:
@@ -79,7 +79,7 @@ def _versions_in_use(swarm: SwarmView, instance: str, name: str) -> list[SecretV
     return [version for version in tracked if version is newest or version.id in swarm.used_ids]
 
 
-def _statement(reserves: Mapping[str, Limit | None]) -> str:
+def _describe_tolerated_outage(reserves: Mapping[str, TtlLimit | None]) -> str:
     known_reserves = {name: reserve for name, reserve in reserves.items() if reserve is not None}
     unknown = [name for name in reserves if name not in known_reserves]
     if not known_reserves:
@@ -112,7 +112,7 @@ class OutageToleranceReader:
 
     def shortest_tolerance(
         self, secret: DesiredSecret, in_use: Iterable[SecretVersion]
-    ) -> Limit | None:
+    ) -> TtlLimit | None:
         """Return a secret's reserve, by its settings and its credentials; None if it is unknown."""
         least = min(self.tolerances_of(secret), default=None)
         if least is None:
@@ -122,10 +122,10 @@ class OutageToleranceReader:
             if seconds is None:
                 return None
             if seconds < least.seconds * _CLEARLY_LESS:
-                least = Limit(seconds, _IN_USE)
+                least = TtlLimit(seconds, _IN_USE)
         return least
 
-    def tolerances_of(self, secret: DesiredSecret) -> Iterator[Limit]:
+    def tolerances_of(self, secret: DesiredSecret) -> Iterator[TtlLimit]:
         """Yield the reserve that each limit leaves a secret; nothing if its lifetime is unknown."""
         source = secret.content.lease.role if secret.content.lease else secret.source
         document = self._view.paths.get(source)
@@ -139,43 +139,43 @@ class OutageToleranceReader:
                 return
             yield from map(_time_left_at_renewal, limits)
         elif isinstance(document, IssuerDocument) and lifetimes:
-            yield Limit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
+            yield TtlLimit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
         yield from (_time_left_at_replacement(lifetime, secret) for lifetime in lifetimes)
 
-    def lifetimes_of(self, secret: DesiredSecret) -> list[Limit]:
+    def lifetimes_of(self, secret: DesiredSecret) -> list[TtlLimit]:
         """Return the known limits before which the bridge replaces a secret's credential."""
         source = secret.source  # for a pipeline it is a KV path, which has a schedule of its own
         document = self._view.paths.get(source)
-        limits: list[Limit] = []
+        limits: list[TtlLimit] = []
         if isinstance(document, RoleDocument) and document.max_ttl:
             limits = self._lease_lifetimes(source, document)
         elif isinstance(document, StaticDocument):
             # A role with a schedule has no period, and Vault shows only its next rotation.
             period = min(role.period for role in document.roles.values())
-            limits = [Limit(period, "the roles' `rotation_period`")]
+            limits = [TtlLimit(period, "the roles' `rotation_period`")]
         elif isinstance(document, IssuerDocument) and isinstance(source, PkiRole):
-            role = requests.role_of(self._vault, source)
+            role = requests.read_pki_role(self._vault, source)
             if requests.is_lifetime_known(self._vault, source, role):
                 lifetime = certificate_lifetime(
-                    source, requests.limits_of(self._vault, source, role)
+                    source, requests.effective_certificate_ttls(self._vault, source, role)
                 )
-                limits = [Limit(lifetime, "the certificate's `ttl`")]
+                limits = [TtlLimit(lifetime, "the certificate's `ttl`")]
         return [limit for limit in limits if limit.seconds]
 
-    def _renewal_ttls(self, source: Source, role: RoleDocument) -> list[Limit]:
+    def _renewal_ttls(self, source: Source, role: RoleDocument) -> list[TtlLimit]:
         """Return the TTLs that renewals grant; 0 seconds stands for one that is not known."""
         default_ttl = role.default_ttl
         may_be_unset = default_ttl == min(role.max_ttl, VAULT_DEFAULT_MAX_TTL)
         if may_be_unset and not engine_ttls(self._vault, source).default_ttl:
             default_ttl = 0.0
-        grants = [Limit(default_ttl, "the role's `default_ttl`")]
-        if self._custody_period:
-            grants.append(self._custody_period)
+        grants = [TtlLimit(default_ttl, "the role's `default_ttl`")]
+        if self._custody_token_period:
+            grants.append(self._custody_token_period)
         return grants
 
-    def _lease_lifetimes(self, source: Source, role: RoleDocument) -> list[Limit]:
-        of_role = Limit(role.max_ttl, "the role's `max_ttl`")
-        return [of_role, *self._custody_limits, engine_limit(self._vault, source)]
+    def _lease_lifetimes(self, source: Source, role: RoleDocument) -> list[TtlLimit]:
+        of_role = TtlLimit(role.max_ttl, "the role's `max_ttl`")
+        return [of_role, *self._custody_token_limits, max_ttl_of_role_mount(self._vault, source)]
 
     def _tolerance_of_credential(
         self, secret: DesiredSecret, version: SecretVersion
@@ -203,27 +203,27 @@ class OutageToleranceReader:
             reserves.append(life.granted * RENEW_AT_TTL_SHARE)
         lifetime = life.longest if is_renewed else life.ends - life.started
         if lifetime and secret.leased:
-            reserves.append(_time_left_at_replacement(Limit(lifetime, _IN_USE), secret).seconds)
+            reserves.append(_time_left_at_replacement(TtlLimit(lifetime, _IN_USE), secret).seconds)
         return min(reserves)
 
     @cached_property
-    def _custody_period(self) -> Limit | None:
-        return custody_period(self._vault)
+    def _custody_token_period(self) -> TtlLimit | None:
+        return custody_token_renewal_period(self._vault)
 
     @cached_property
-    def _custody_limits(self) -> list[Limit]:
-        return custody_limits(self._vault)
+    def _custody_token_limits(self) -> list[TtlLimit]:
+        return custody_token_ttl_limits(self._vault)
 
 
-def _time_left_at_renewal(ttl: Limit) -> Limit:
-    return Limit(ttl.seconds * RENEW_AT_TTL_SHARE, ttl.setting)
+def _time_left_at_renewal(ttl: TtlLimit) -> TtlLimit:
+    return TtlLimit(ttl.seconds * RENEW_AT_TTL_SHARE, ttl.setting)
 
 
-def _time_left_at_replacement(lifetime: Limit, secret: DesiredSecret) -> Limit:
+def _time_left_at_replacement(lifetime: TtlLimit, secret: DesiredSecret) -> TtlLimit:
     remaining = lifetime.seconds * secret.lease.rotate_before
     if secret.lease.rotate_every is not None:
         remaining = max(remaining, lifetime.seconds - secret.lease.rotate_every)
-    return Limit(remaining, lifetime.setting)
+    return TtlLimit(remaining, lifetime.setting)
 
 
 def _rounded_down(seconds: float) -> str:

@@ -12,7 +12,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
-from bridge.publish.http_files import BadWebFile, Token, server_context
+from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
 from bridge.report.policy.rules import signing_rules
 from bridge.report.vault_status.rules import status_writer_rules
 from bridge.servers.receiver import url_warnings
@@ -71,7 +71,7 @@ def _check_audit_file(name: str, *, holds: bool) -> Finding:
         message = f"the folder {file.parent} does not exist: create it, owned by the bridge's user"
     elif not os.access(path, os.W_OK):
         message = f"this account may not write {path}; the bridge's user has to"
-    elif shortage := _space_shortage(path):
+    elif shortage := _describe_disk_shortage(path):
         consequence = "nothing is begun" if holds else "records wait in memory"
         message = (
             f"{shortage} on the disk of {path}: free some;"
@@ -83,7 +83,7 @@ def _check_audit_file(name: str, *, holds: bool) -> Finding:
     return Finding(Level.WARNING, "audit.file", message)
 
 
-def _space_shortage(path: Path) -> str:
+def _describe_disk_shortage(path: Path) -> str:
     """Describe a shortage of disk space or inodes at a path; empty if there is enough."""
     disk = os.statvfs(path)
     free = disk.f_bavail * disk.f_frsize
@@ -99,7 +99,7 @@ def check_http(settings: HttpSettings) -> Iterator[Finding]:
             server_context(settings.cert_file, settings.key_file)
         if settings.token_file:
             Token(settings.token_file)
-    except BadWebFile as error:
+    except UnusableHttpServerFile as error:
         message = f"{error}; until then nothing is answered, and rotations go on"
         yield Finding(Level.ERROR, "http", message, Exit.HELD)
         return

@@ -8,7 +8,7 @@ from bridge.check.causes import NO_VAULT
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
-from bridge.observe.vault.requests import PERIOD, read_versions
+from bridge.observe.vault.requests import PERIOD, read_kv_version_metadata
 from bridge.report.vault_status.requests import request_reader_rules
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
@@ -35,7 +35,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
     if missing:
         return
     try:
-        read_versions(vault, path)
+        read_kv_version_metadata(vault, path)
     except VaultError as error:
         code = Exit.HELD if isinstance(error, VaultRefused) else error.exit_code
         yield Finding(Level.ERROR, _KEY, str(error), code)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.stack_files import file_warning
+from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
 from bridge.setup.advice import second_restart_message
 
@@ -64,10 +64,10 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     """Report the deploys that take an alias away, or pass a window because of it."""
     for secret in desired.secrets:
         where = f"secrets.{secret.name}.alias"
-        for docker_secret in view.hand_made_under_alias(secret):
+        for docker_secret in view.hand_made_secrets_with_alias_name(secret):
             if docker_secret.id in view.ids_being_adopted(secret.name):
                 continue  # `adopt` has given this warning
-            if warning := file_warning(docker_secret):
+            if warning := warning_that_deploy_undoes_adoption(docker_secret):
                 message = f"{warning}. Only then run `vault-bridge adopt {secret.name}`"
                 yield Finding(Level.WARNING, where, message)
     if desired.rollout.windows:

@@ -35,12 +35,12 @@ def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
     passed = [finding for finding in all_findings if finding.level == Level.OK]
     problems = [finding for finding in all_findings if finding.level != Level.OK]
     problems = _merge_missing_rights(problems)
-    problems = _merged_by(problems, lambda finding: finding.cause or finding)
-    problems = _merged_by(problems, lambda finding: (finding.level, finding.message))
-    return [*_counted_if_many(passed), *problems]
+    problems = _merge_findings_by_key(problems, lambda finding: finding.cause or finding)
+    problems = _merge_findings_by_key(problems, lambda finding: (finding.level, finding.message))
+    return [*_collapse_many_passed_checks(passed), *problems]
 
 
-def _counted_if_many(passed: list[Finding]) -> list[Finding]:
+def _collapse_many_passed_checks(passed: list[Finding]) -> list[Finding]:
     general = [finding for finding in passed if _is_about_the_installation(finding)]
     count = len(passed) - len(general)
     if count <= _MAX_PASSED_LISTED:
@@ -71,14 +71,16 @@ def _merge_missing_rights(problems: list[Finding]) -> list[Finding]:
     return [*(finding for finding in problems if not finding.missing), policy]
 
 
-def _merged_by(problems: list[Finding], key: Callable[[Finding], Hashable]) -> list[Finding]:
+def _merge_findings_by_key(
+    problems: list[Finding], key: Callable[[Finding], Hashable]
+) -> list[Finding]:
     groups: defaultdict[Hashable, list[Finding]] = defaultdict(list)
     for finding in problems:
         groups[key(finding)].append(finding)
-    return [_merged(group) for group in groups.values()]
+    return [_merge_findings(group) for group in groups.values()]
 
 
-def _merged(group: list[Finding]) -> Finding:
+def _merge_findings(group: list[Finding]) -> Finding:
     """Return the first of the worst findings, with the places of those that are as bad."""
     worst = max(group, key=_severity)
     if len(group) == 1:

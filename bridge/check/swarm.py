@@ -18,11 +18,11 @@ from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
 from bridge.check.vault_service import check_vault_services
 from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.files import service_files_of
 from bridge.decide.services.workers import seems_a_worker
-from bridge.decide.status.hand_made import report_hand_made
+from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
 from bridge.model.advice.sentences import format_steps
@@ -71,7 +71,7 @@ def check_swarm(
     try:
         engine = swarm.version()
         # A guard would log each optional call as a refusal.
-        optional = _skipped if GUARD_VERSION_KEY in engine else _if_granted
+        optional = _skip_read if GUARD_VERSION_KEY in engine else _read_if_proxy_allows
         info = optional(swarm.info, notes)
         _require_manager(info, host)
         locked = optional(swarm.autolock, notes)
@@ -99,19 +99,21 @@ def check_swarm(
             " `docker swarm unlock`",
         )
     vault = vault_view or infer_vault_view(desired, view, now)
-    resolved = resolve(desired, World(vault, view))
-    yield from _check_refusals(desired, view, vault, now)
+    resolved = resolve_trees_and_labels(desired, World(vault, view))
+    yield from _check_for_refused_versions(desired, view, vault, now)
     yield from check_waves(desired, view)
     yield from check_probes(resolved.desired, view.service_by_name)
     yield from _check_services(
-        _with_referring_services(resolved.desired, view),
+        _with_unlisted_services_using_secrets(resolved.desired, view),
         view,
         services,
         images,
         nodes,
         on_host_network,
     )
-    yield from _check_hand_made(Context(resolved.desired, World(vault, view), Memory(), now))
+    yield from _check_hand_made_secrets(
+        Context(resolved.desired, World(vault, view), Memory(), now)
+    )
     yield from check_label_requests(desired, resolved.holds)
 
 
@@ -138,8 +140,8 @@ def _check_task_history(info: Json | None) -> Iterator[Finding]:
         yield Finding(Level.WARNING, "docker", message)
 
 
-def _check_hand_made(context: Context) -> Iterator[Finding]:
-    reports = report_hand_made(context.hand_made, context.instance, context.swarm)
+def _check_hand_made_secrets(context: Context) -> Iterator[Finding]:
+    reports = report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
     for report in (*reports.holds, *reports.notices):
         # Only a warning, since pipelines run `check` before the deploy that cures it.
         steps = format_steps(report.steps, report.secret, report.service)
@@ -151,11 +153,13 @@ def check_label_requests(desired: Desired, holds: Iterable[Hold]) -> Iterator[Fi
     trees = {tree.name for tree in desired.trees}  # the check of Vault reports on these
     for hold in holds:
         if not hold.waits and hold.secret not in trees:
-            where = _label_location(hold.service, hold.secret) if hold.service else hold.secret
+            where = (
+                _describe_service_label(hold.service, hold.secret) if hold.service else hold.secret
+            )
             yield Finding(Level.ERROR, where, f"{hold.reason}: {hold.message}", Exit.HELD)
 
 
-def _if_granted(read: Callable[[], _T], notes: list[Finding]) -> _T | None:
+def _read_if_proxy_allows(read: Callable[[], _T], notes: list[Finding]) -> _T | None:
     """Return the result of ``read``; None, with a note, if the engine proxy denies it.
 
     Raises ``SwarmError``.
@@ -167,7 +171,7 @@ def _if_granted(read: Callable[[], _T], notes: list[Finding]) -> _T | None:
         return None
 
 
-def _skipped(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
+def _skip_read(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
     return None
 
 
@@ -188,7 +192,7 @@ def _require_manager(info: Json | None, host: str) -> None:
     )
 
 
-def _check_refusals(
+def _check_for_refused_versions(
     desired: Desired, view: SwarmView, vault: VaultView, now: float
 ) -> Iterator[Finding]:
     """Report why the current version was refused; refusals of earlier ones do not matter."""
@@ -221,7 +225,7 @@ def check_waves(desired: Desired, view: SwarmView) -> Iterator[Finding]:
                 yield Finding(Level.WARNING, where, message)
 
 
-def _with_referring_services(desired: Desired, view: SwarmView) -> Desired:
+def _with_unlisted_services_using_secrets(desired: Desired, view: SwarmView) -> Desired:
     """Add the services that are rolled only because they refer to a version of a secret."""
     secrets = []
     for secret in desired.secrets:
@@ -234,7 +238,7 @@ def _with_referring_services(desired: Desired, view: SwarmView) -> Desired:
     return replace(desired, secrets=tuple(secrets))
 
 
-def _unmapped_version_ids(desired: Desired, view: SwarmView) -> frozenset[str]:
+def _version_ids_of_unconfigured_secrets(desired: Desired, view: SwarmView) -> frozenset[str]:
     """Return the ids of the versions of secrets that have left the configuration."""
     configured = {secret.name for secret in desired.secrets}
     own = (version for version in view.versions if version.instance == desired.instance)
@@ -251,11 +255,11 @@ def _check_services(
 ) -> Iterator[Finding]:
     advised: set[str] = set()
     image_names: dict[str, str] = {}
-    unmapped = _unmapped_version_ids(desired, view)
+    unmapped = _version_ids_of_unconfigured_secrets(desired, view)
     aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
     for secret in desired.secrets:
         for mapping in secret.services:
-            where = _mapping_location(secret, mapping)
+            where = _where_service_requests_secret(secret, mapping)
             service = view.service_by_name.get(mapping.service)
             raw = services.get(service.id) if service else None
             if service is None or raw is None:
@@ -264,7 +268,9 @@ def _check_services(
                 cause = f"no service {mapping.service}"
                 yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
                 continue
-            yield from _check_mapping(secret, mapping, service, view, desired.instance, unmapped)
+            yield from _check_secret_in_service(
+                secret, mapping, service, view, desired.instance, unmapped
+            )
             if service.id not in advised:
                 advised.add(service.id)
                 if not service.is_job_never_updated:
@@ -356,19 +362,19 @@ def engine_socket_mount(spec: Json) -> str | None:
     return None
 
 
-def _mapping_location(secret: DesiredSecret, mapping: ServiceMapping) -> str:
+def _where_service_requests_secret(secret: DesiredSecret, mapping: ServiceMapping) -> str:
     if mapping.asked_by == AskedBy.LABEL:
-        return _label_location(mapping.service, secret.name)
+        return _describe_service_label(mapping.service, secret.name)
     if mapping.asked_by == AskedBy.REFERENCE:
         return f"{mapping.service}, reference to {secret.name}"
     return f"secrets.{secret.name}.services.{mapping.service}"
 
 
-def _label_location(service: str, secret: str) -> str:
+def _describe_service_label(service: str, secret: str) -> str:
     return f"{service}, label {PREFIX}{secret}"
 
 
-def _check_mapping(
+def _check_secret_in_service(
     secret: DesiredSecret,
     mapping: ServiceMapping,
     service: Service,
@@ -376,7 +382,7 @@ def _check_mapping(
     instance: str,
     unmapped: frozenset[str],
 ) -> Iterator[Finding]:
-    where = _mapping_location(secret, mapping)
+    where = _where_service_requests_secret(secret, mapping)
     if service.is_job_never_updated:
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
         if secret.leased or secret.content.lease:

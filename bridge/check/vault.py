@@ -74,12 +74,12 @@ def check_vault(
         return None
     units = ReadUnits(desired.sources)
     view = read_vault_view(vault, units, now)
-    if error_of_all := _error_of_all_paths(vault, view):
+    if error_of_all := _error_shared_by_all_paths(vault, view):
         yield replace(error_of_all, cause=NO_VAULT)
         return None
     yield Finding(Level.OK, "vault", f"{address} answers and accepts the bridge's login")
     yield from _check_own_token(vault, settings.vault)
-    yield from _check_credential(vault, settings.vault, now)
+    yield from _check_bridge_login_expiry(vault, settings.vault, now)
     for source, document in view.paths.items():
         yield from _check_source(vault, source, document, desired, now)
     if readers:
@@ -105,7 +105,7 @@ def _outage_message(vault: Vault) -> str:
     return "is sealed: unseal it" if health.get("sealed") else ""
 
 
-def _error_of_all_paths(vault: Vault, view: VaultView) -> Finding | None:
+def _error_shared_by_all_paths(vault: Vault, view: VaultView) -> Finding | None:
     """Return the one error that explains why no path can be read; None without such an error."""
     unreadable = [document for document in view.paths.values() if isinstance(document, Unreadable)]
     outages = [document.message for document in unreadable if document.is_vault_unavailable]
@@ -147,12 +147,14 @@ def _check_source(
     vault: Vault, source: Source, document: Document | Unreadable, desired: Desired, now: float
 ) -> Iterator[Finding]:
     if isinstance(document, Unreadable):
-        yield _unreadable_finding(source, config_keys_of(source, desired), document, desired)
+        yield _finding_for_unreadable_source(
+            source, config_keys_of(source, desired), document, desired
+        )
     else:
         yield from kind_of(source).check(vault, source, document, desired, now)
 
 
-def _unreadable_finding(
+def _finding_for_unreadable_source(
     source: Source, where: str, unreadable: Unreadable, desired: Desired
 ) -> Finding:
     """Report on a path or role that cannot be read.
@@ -162,18 +164,18 @@ def _unreadable_finding(
     """
     if not where and unreadable.reason == Reason.PATH_MISSING:
         message = f"{source} does not exist yet, which is fine: a write to it requests a rotation"
-        return Finding(Level.NOTE, _auxiliary_keys(source, desired), message)
+        return Finding(Level.NOTE, _other_config_keys_naming_source(source, desired), message)
     message = f"{unreadable.reason}: {unreadable.message}"
     if unreadable.reason == Reason.PERMISSION_DENIED:
         message += missing_rules_suffix(*source_rules(source)[: None if where else 1])
     cause = None
     if unreadable.reason == Reason.MOUNT_MISSING and isinstance(source, KvPath):
         cause = f"no KV engine at {source.mount} in {source.namespace!r}"
-    where = where or _auxiliary_keys(source, desired)
+    where = where or _other_config_keys_naming_source(source, desired)
     return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
 
 
-def _auxiliary_keys(source: Source, desired: Desired) -> str:
+def _other_config_keys_naming_source(source: Source, desired: Desired) -> str:
     """Return the keys that name a source as a ``rotate_on`` path or as a pipeline's role."""
     keys = {
         f"secrets.{secret.name}.{key}": candidate
@@ -217,7 +219,9 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
         yield Finding(Level.NOTE, "vault.policy", message)
 
 
-def _check_credential(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
+def _check_bridge_login_expiry(
+    vault: Vault, settings: VaultSettings, now: float
+) -> Iterator[Finding]:
     if not settings.auth.logs_in:
         yield from _check_token_file(vault, settings, now)
         return
@@ -237,7 +241,7 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
     try:
         expiry = vault.token_expiry()
         if expiry is None:
-            yield from _check_hidden_max_ttl(vault.own_token())
+            yield from _note_that_token_may_have_max_ttl(vault.own_token())
     except VaultError:
         return  # reported above
     if expiry is None or expiry.at - now >= CREDENTIAL_WARNING_SECONDS:
@@ -250,7 +254,7 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
         yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
 
 
-def _check_hidden_max_ttl(token: Mapping[str, Any]) -> Iterator[Finding]:
+def _note_that_token_may_have_max_ttl(token: Mapping[str, Any]) -> Iterator[Finding]:
     """Note that a token of a periodic token role may have an end that no lookup shows."""
     if token.get("role") and token.get("expire_time"):
         message = (

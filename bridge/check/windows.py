@@ -12,18 +12,18 @@ from math import ceil, inf
 from bridge.check.outage import OutageToleranceReader
 from bridge.errors import VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret, LeaseRules
-from bridge.model.configuration.window import longest_closure
+from bridge.model.configuration.window import longest_seconds_without_window
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.text.times import UNITS, duration_text
 from bridge.model.vault.view import VaultView
 from bridge.servers.vault import Vault
-from bridge.sources.lease_limits import Limit
+from bridge.sources.lease_limits import TtlLimit
 
 
 def check_windows(vault: Vault, view: VaultView, desired: Desired, now: float) -> Iterator[Finding]:
     """Warn of each secret whose rotation cannot always wait for the next window."""
-    closed = longest_closure(desired.rollout.windows, now)
+    closed = longest_seconds_without_window(desired.rollout.windows, now)
     if not closed:
         return
     reader = OutageToleranceReader(vault, view, now)
@@ -31,16 +31,16 @@ def check_windows(vault: Vault, view: VaultView, desired: Desired, now: float) -
         if secret.source.is_renewed_by_vault:
             continue  # Vault rotates a single static role by itself, whatever its period
         with suppress(VaultError):  # the other checks report the cause
-            yield from _warning(
+            yield from _check_lifetime_against_closed_window(
                 secret, reader.lifetimes_of(secret), closed, desired.rollout.timeout
             )
 
 
-def _warning(
-    secret: DesiredSecret, lifetimes: Iterable[Limit], closed: float, timeout: float
+def _check_lifetime_against_closed_window(
+    secret: DesiredSecret, lifetimes: Iterable[TtlLimit], closed: float, timeout: float
 ) -> Iterator[Finding]:
     # The expiry forces a rotation while there is time left for two rollouts.
-    needed = _lifetime_for(closed + 2 * timeout, secret.lease)
+    needed = _min_lifetime_to_survive_delay(closed + 2 * timeout, secret.lease)
     too_short = sorted(limit for limit in lifetimes if limit.seconds < needed)
     if not too_short:
         return
@@ -56,7 +56,7 @@ def _warning(
     yield Finding(Level.WARNING, f"secrets.{secret.name}", message)
 
 
-def _lifetime_for(reserve: float, rules: LeaseRules) -> float:
+def _min_lifetime_to_survive_delay(reserve: float, rules: LeaseRules) -> float:
     """Return the shortest lifetime, in seconds, of which a reserve is left when rotation is due."""
     lifetime = reserve / rules.rotate_before if rules.rotate_before else inf
     if rules.rotate_every is not None:

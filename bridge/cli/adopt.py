@@ -102,7 +102,7 @@ def adopt(
     from bridge.runtime.processes import this_account
     from bridge.servers.swarm import Swarm
 
-    _refuse_conflicts(click.get_current_context().params)
+    _refuse_conflicting_options(click.get_current_context().params)
     if copy:
         from bridge.cli.adopt_copy import copy_values
 
@@ -124,7 +124,7 @@ def adopt(
             summary = operator.adopt(
                 {n: [e.adopted for e in comparisons] for n, comparisons in adoptable.items()},
                 reason,
-                restarts=_restarted_services(configuration.desired, adoptable, view),
+                restarts=_services_restarted_by_adoption(configuration.desired, adoptable, view),
             )
             print_progress = _print_nothing if options.as_json else say
             print_progress(summary)
@@ -134,7 +134,7 @@ def adopt(
     sys.exit(Exit.HELD if refused else Exit.DONE)
 
 
-def _refuse_conflicts(given: Mapping[str, Any]) -> None:
+def _refuse_conflicting_options(given: Mapping[str, Any]) -> None:
     """Raise ``click.UsageError`` for options that do not go together."""
     if given["patterns"] and len(given["names"]) != 1:
         raise click.UsageError("--pattern needs exactly one NAME")
@@ -158,17 +158,17 @@ def _print_result(
     asks: bool,
 ) -> None:
     """Print the warnings and refusals, or with ``--json`` the whole result."""
-    from bridge.model.swarm.stack_files import file_warning
+    from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 
     for name, comparisons in adoptable.items():
-        if _is_unknown_to_vault(comparisons):
+        if _no_value_in_use_matches_vault(comparisons):
             say(
                 f"Warning: Vault has another value for {name} than these Docker secrets. `resume`,"
                 " or the next write to its path, gives Vault's value to their services.",
                 err=True,
             )
         for compared in comparisons:
-            if warning := file_warning(compared.docker):
+            if warning := warning_that_deploy_undoes_adoption(compared.docker):
                 say(f"Unless you have edited it already: {warning}", err=True)
     if options.as_json:
         secrets = {
@@ -181,7 +181,7 @@ def _print_result(
             say(f"{name} is left as it is: {message}", err=True)
 
 
-def _is_unknown_to_vault(comparisons: tuple[HandMadeComparison, ...]) -> bool:
+def _no_value_in_use_matches_vault(comparisons: tuple[HandMadeComparison, ...]) -> bool:
     in_use = [each for each in comparisons if each.services and not each.only_alias]
     return bool(in_use) and not any(each.equal or each.same or each.near for each in in_use)
 
@@ -198,7 +198,7 @@ def _find_adoptable(
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
     from bridge.cli.adopt_entry import guards_refusal
     from bridge.cli.launched import stack_has_guard
-    from bridge.model.configuration.hand_made_names import entries_by_exact_name
+    from bridge.model.configuration.hand_made_names import entry_names_by_hand_made_name
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
     from bridge.operate.adopt import CannotAdopt, adoptable_secrets, compare_with_vault
     from bridge.servers.vault import Vault
@@ -209,7 +209,7 @@ def _find_adoptable(
     is_guarded = GUARD_VERSION_KEY in swarm.version() or stack_has_guard()
     with closing(Vault.for_command(configuration.settings.vault)) as vault:
         secrets = adoptable_secrets(desired, names, vault, view, now)
-        owners = entries_by_exact_name(secrets.values())
+        owners = entry_names_by_hand_made_name(secrets.values())
         for name in names or secrets:
             if name not in secrets:
                 refused[name] = "it is not in the configuration: add it there first"
@@ -239,7 +239,7 @@ def _find_adoptable(
                 adoptable[name] = comparisons
             elif names:
                 refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
-            elif why := _why_not_adopted(secrets[name], view):
+            elif why := _describe_unadoptable_in_use(secrets[name], view):
                 in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
                 say(f"Not adopted: {in_use}. {why}.", err=True)
     return adoptable, refused
@@ -254,7 +254,7 @@ def _refusal_text(error: BridgeError) -> str:
 
 
 def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarded: bool) -> str:
-    if why := _why_not_adopted(secret, view):
+    if why := _describe_unadoptable_in_use(secret, view):
         return why
     name = secret.name
     finder = "`adopt_names` in its entry" if is_guarded else "--pattern"
@@ -266,14 +266,18 @@ def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarde
 def _unadoptable_secrets(secret: DesiredSecret, view: SwarmView) -> list[DockerSecret]:
     """Return the hand-made Docker secrets in use of a secret that cannot adopt any."""
     from bridge.decide.versions.adoption import why_not_adoptable
-    from bridge.operate.locate import hand_made_in_use
+    from bridge.operate.locate import hand_made_secrets_in_use
 
     if not why_not_adoptable(secret):
         return []
-    return [docker for file in secret.names for docker in hand_made_in_use(secret, file, view)]
+    return [
+        docker for file in secret.names for docker in hand_made_secrets_in_use(secret, file, view)
+    ]
 
 
-def _users_of_unadoptable(secret: DesiredSecret, view: SwarmView) -> tuple[set[str], set[str]]:
+def _services_using_unadoptable_secrets(
+    secret: DesiredSecret, view: SwarmView
+) -> tuple[set[str], set[str]]:
     """Return the services of those Docker secrets that the entry lists, and the others."""
     users: set[str] = set()
     for docker in _unadoptable_secrets(secret, view):
@@ -282,16 +286,16 @@ def _users_of_unadoptable(secret: DesiredSecret, view: SwarmView) -> tuple[set[s
     return users & listed, users - listed
 
 
-def _why_not_adopted(secret: DesiredSecret, view: SwarmView) -> str | None:
+def _describe_unadoptable_in_use(secret: DesiredSecret, view: SwarmView) -> str | None:
     """Say what becomes of the services whose Docker secrets cannot be adopted; None without any."""
     from bridge.decide.versions.adoption import why_not_adoptable
 
-    listed, unlisted = _users_of_unadoptable(secret, view)
+    listed, unlisted = _services_using_unadoptable_secrets(secret, view)
     if not (listed or unlisted):
         return None
     sentences = [why_not_adoptable(secret)]
     if listed:
-        sentences.append(_restart_sentence(listed))
+        sentences.append(_service_restart_message(listed))
     if unlisted:
         until = f"you list the service below `secrets.{secret.name}.services`"
         if secret.aliases:
@@ -304,7 +308,7 @@ def _why_not_adopted(secret: DesiredSecret, view: SwarmView) -> str | None:
     return ". ".join(sentences)
 
 
-def _restarted_services(
+def _services_restarted_by_adoption(
     desired: Desired, adoptable: Mapping[str, tuple[HandMadeComparison, ...]], view: SwarmView
 ) -> set[str]:
     """Return the services in which Vault's value replaces a Docker secret that is no version."""
@@ -312,12 +316,12 @@ def _restarted_services(
     for comparisons in adoptable.values():
         names.update(name for each in comparisons if each.only_alias for name in each.services)
     for secret in desired.secrets:
-        listed, _ = _users_of_unadoptable(secret, view)
+        listed, _ = _services_using_unadoptable_secrets(secret, view)
         names |= listed
     return names
 
 
-def _restart_sentence(services: Iterable[str]) -> str:
+def _service_restart_message(services: Iterable[str]) -> str:
     names = ", ".join(sorted(services))
     return f"The bridge restarts {names} with Vault's value, as soon as it runs with this entry"
 
@@ -330,16 +334,16 @@ def _print_comparisons(adoptable: Mapping[str, tuple[HandMadeComparison, ...]]) 
     for name, comparisons in adoptable.items():
         say(name)
         rows = (
-            TerminalRow("=" if e.equal else "-", e.docker.name, _describe(name, e))
+            TerminalRow("=" if e.equal else "-", e.docker.name, _describe_adoption_effect(name, e))
             for e in comparisons
         )
         print_rows(rows, console())
 
 
-def _describe(name: str, compared: HandMadeComparison) -> str:
+def _describe_adoption_effect(name: str, compared: HandMadeComparison) -> str:
     """Describe the effect of adopting a Docker secret, and name the services that use it."""
     if compared.only_alias:
-        restart = f" {_restart_sentence(compared.services)}." if compared.services else ""
+        restart = f" {_service_restart_message(compared.services)}." if compared.services else ""
         return f"becomes the alias.{restart} Its own value is lost then."
     if compared.equal:
         description = f"matches version {compared.equal.version} in Vault" + (

@@ -30,10 +30,10 @@ from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.versions.source import Source
 from bridge.operate.copy_values import (
-    Copier,
     CopyOutcome,
     CopyResult,
-    deletion_after_copy,
+    SwarmToVaultCopier,
+    auto_deletion_warning,
     require_kv2,
 )
 from bridge.operate.locate import ValueInUse
@@ -53,23 +53,23 @@ def copy_values(
     if archives and not archived:
         say("Warning: --from got no tar archive with a file.", err=True)
     configuration = load(options.config, bridges_environment())
-    paths = _by_path(find_values(configuration, names), names)
+    paths = _values_by_vault_path(find_values(configuration, names), names)
     _warn_of_default_mount(paths, configuration.settings.vault)
 
     outcomes: list[CopyOutcome] = []
-    engine = _operators_engine(configuration.settings.docker)
-    environ = _operators_variables(configuration.settings.vault)
+    engine = _docker_settings_for_operator(configuration.settings.docker)
+    environ = _vault_variables_for_operator(configuration.settings.vault)
     with connect(environ) as vault, closing(Swarm(engine)) as swarm:
         for source in {source.mount: source for source in paths}.values():
             require_kv2(vault, source)
-        copier = Copier(
+        copier = SwarmToVaultCopier(
             vault=vault,
             swarm=swarm,
             read_here=partial(
                 read_local_task_files, engine.host, swarm.info().get("DockerRootDir", "/")
             ),
             archived=archived,
-            add_decode=partial(_add_decode, options.config, dry_run=dry_run),
+            add_decode=partial(_add_base64_decode_to_entry, options.config, dry_run=dry_run),
             dry_run=dry_run,
         )
         for source, of_path in paths.items():
@@ -77,8 +77,8 @@ def copy_values(
             outcomes += results
             if not options.as_json:
                 for outcome in results:
-                    say(_describe(outcome, dry_run=dry_run))
-            _warn_of_deletion(vault, source, results)
+                    say(_describe_copy_outcome(outcome, dry_run=dry_run))
+            _warn_if_vault_will_delete_copy(vault, source, results)
 
     next_step = _next_step(outcomes, options.config, names, dry_run=dry_run)
     if options.as_json:
@@ -91,7 +91,9 @@ def copy_values(
     return Exit.HELD if any(each.result is CopyResult.LEFT for each in outcomes) else Exit.DONE
 
 
-def _by_path(values: list[ValueInUse], names: Collection[str]) -> dict[Source, list[ValueInUse]]:
+def _values_by_vault_path(
+    values: list[ValueInUse], names: Collection[str]
+) -> dict[Source, list[ValueInUse]]:
     """Return the paths of the named entries with all their values: a path is written only once."""
     paths: dict[Source, list[ValueInUse]] = {
         value.secret.source: [] for value in values if not names or value.secret.name in names
@@ -115,14 +117,16 @@ def _warn_of_default_mount(paths: Collection[Source], vault: VaultSettings) -> N
         )
 
 
-def _warn_of_deletion(vault: Vault, source: Source, outcomes: Sequence[CopyOutcome]) -> None:
+def _warn_if_vault_will_delete_copy(
+    vault: Vault, source: Source, outcomes: Sequence[CopyOutcome]
+) -> None:
     if all(outcome.result is CopyResult.LEFT for outcome in outcomes):
         return  # the path has none of these values
-    if warning := deletion_after_copy(vault, source, time.time()):
+    if warning := auto_deletion_warning(vault, source, time.time()):
         say(f"Warning: {warning}.", err=True)
 
 
-def _operators_engine(configured: DockerSettings) -> DockerSettings:
+def _docker_settings_for_operator(configured: DockerSettings) -> DockerSettings:
     """Return the configured engine, or in place of a guard the one that `docker` would use."""
     with closing(Swarm(configured)) as swarm:
         if GUARD_VERSION_KEY not in swarm.version():
@@ -131,7 +135,7 @@ def _operators_engine(configured: DockerSettings) -> DockerSettings:
     return DockerSettings(keys.pop("host", SOCKET), plaintext=False, **keys)
 
 
-def _operators_variables(bridges: VaultSettings) -> dict[str, str]:
+def _vault_variables_for_operator(bridges: VaultSettings) -> dict[str, str]:
     """Return the operator's environment, with the namespace in which the bridge will read."""
     variables = VaultVariables.of_operator(os.environ, prefer_agent=True)
     address = variables.settings.get("address", bridges.address)
@@ -146,7 +150,7 @@ def _operators_variables(bridges: VaultSettings) -> dict[str, str]:
     return environ | {f"{variables.tool.upper()}_NAMESPACE": bridges.namespace}
 
 
-def _add_decode(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
+def _add_base64_decode_to_entry(config: str, value: ValueInUse, *, dry_run: bool) -> str | None:
     """Give a value's entry ``decode: base64``; return its file, or None if that is not possible."""
     source, key = read_with_includes(config).origin(("secrets", value.secret.name))
     if value.file:
@@ -182,7 +186,7 @@ def _next_step(
     return f"{archive_command(values, this_host())} | {encode.shell(*words)}"
 
 
-def _describe(outcome: CopyOutcome, *, dry_run: bool) -> str:
+def _describe_copy_outcome(outcome: CopyOutcome, *, dry_run: bool) -> str:
     value = outcome.value
     if outcome.result is CopyResult.PRESENT:
         text = f"already in {value.secret.source}"

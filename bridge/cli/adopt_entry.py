@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from bridge.config.include import read_with_includes
-from bridge.decide.versions.adoption import adoptable_for, why_not_adoptable
+from bridge.decide.versions.adoption import adoptable_docker_secrets, why_not_adoptable
 from bridge.encode.yaml import inline
 from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -38,7 +38,9 @@ def guards_refusal(
     if why_not_adoptable(secret):
         return None  # only its aliases are handed over, which the guard allows
     rules = GuardRules(desired, max_versions=0)
-    hand_made = adoptable_for(secret, desired.instance, view, patterns=patterns, owners=owners)
+    hand_made = adoptable_docker_secrets(
+        secret, desired.instance, view, patterns=patterns, owners=owners
+    )
     refused = sorted(each.name for each in hand_made if not rules.may_adopt(secret.name, each))
     if not refused:
         return None
@@ -48,14 +50,16 @@ def guards_refusal(
             "the guard adopts only configured names. Give its entry this line, and repeat `adopt`"
             f" without --pattern:\n    adopt_names: {inline(adopt_names)}"
         )
-    entry = _entry_in_place_of_tree(secret, desired, config) | {"adopt_names": adopt_names}
+    entry = _explicit_entry_for_tree_secret(secret, desired, config) | {"adopt_names": adopt_names}
     return (
         "the guard adopts nothing into a tree. Add this entry below `secrets`, and repeat `adopt`:"
         f"\n  {inline(secret.name)}: {inline(entry)}"
     )
 
 
-def _entry_in_place_of_tree(secret: DesiredSecret, desired: Desired, config: str) -> dict[str, Any]:
+def _explicit_entry_for_tree_secret(
+    secret: DesiredSecret, desired: Desired, config: str
+) -> dict[str, Any]:
     """Return the entry that gives a tree's secret the same source and content."""
     for tree, keys in zip(desired.trees, read_with_includes(config).data["trees"], strict=True):
         path = tree.place.path_of(secret.source)

@@ -57,14 +57,14 @@ def complete_configured_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of the secrets in the configuration."""
-    return _completions(prefix, lambda: _configured_names(_config_file(context)))
+    return _completions(prefix, lambda: _configured_secret_names(_config_file(context)))
 
 
 def complete_unmapped_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of mirrored secrets that are missing from the configuration."""
-    return _completions(prefix, lambda: _unmapped_names(_config_file(context)))
+    return _completions(prefix, lambda: _mirrored_names_without_entry(_config_file(context)))
 
 
 def _config_file(context: click.Context) -> str:
@@ -87,7 +87,7 @@ def _completions(prefix: str, names: Callable[[], Iterable[str]]) -> list[Comple
     return [CompletionItem(name) for name in sorted(set(candidates)) if name.startswith(prefix)]
 
 
-def _configured_names(file: str) -> Iterator[str]:
+def _configured_secret_names(file: str) -> Iterator[str]:
     """Yield the configured names. Validation is skipped, as it takes longer than reading.
 
     The names of a tree's secrets are in no file, so they are read from the swarm.
@@ -97,12 +97,12 @@ def _configured_names(file: str) -> Iterator[str]:
     data = read_with_includes(file).data
     yield from data.get("secrets") or ()
     if data.get("trees"):
-        yield from _mirrored_names(_load_quietly(file))
+        yield from _mirrored_secret_names(_load_quietly(file))
 
 
-def _unmapped_names(file: str) -> set[str]:
+def _mirrored_names_without_entry(file: str) -> set[str]:
     configuration = _load_quietly(file)
-    return _mirrored_names(configuration) - {
+    return _mirrored_secret_names(configuration) - {
         secret.name for secret in configuration.desired.secrets
     }
 
@@ -114,7 +114,7 @@ def _load_quietly(file: str) -> Configuration:
     return load(file, os.environ)
 
 
-def _mirrored_names(configuration: Configuration) -> set[str]:
+def _mirrored_secret_names(configuration: Configuration) -> set[str]:
     from bridge.model.versions.labels import origin_of
     from bridge.servers.swarm import Swarm
 

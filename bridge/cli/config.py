@@ -115,7 +115,7 @@ def convert(
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
         raise click.UsageError("--path may have {stack} and {name}, and no other braces")
     compose_stack = (
-        _read_swarm(options, stack) if file is None else read_stack((file, *more), stack)
+        _read_running_stack(options, stack) if file is None else read_stack((file, *more), stack)
     )
     if not compose_stack.name or "$" in compose_stack.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
@@ -124,7 +124,7 @@ def convert(
     result = from_compose.convert(
         compose_stack, mount, path, field, alias=not no_alias, services=not no_services
     )
-    _validate(result.secrets)
+    _validate_secret_entries(result.secrets)
     for note in result.notes:
         say(str(note), err=True)
     for keys, why in (
@@ -156,7 +156,9 @@ def _next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
         yield "The names below are Docker's. SwarmCD gives others: see `docker secret ls`."
         yield "To rotate a secret that is not external, declare it like this and convert again:"
         for key in result.not_external:
-            yield _declaration(key, stack.secrets[key].name or f"{stack.name}_{key}", stack)
+            yield _external_secret_yaml_line(
+                key, stack.secrets[key].name or f"{stack.name}_{key}", stack
+            )
     if not result.secrets:
         return
     if any("services" in entry for entry in result.secrets.values()):
@@ -170,7 +172,9 @@ def _next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     if result.edits:
         yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
         yield "Keep the keys that it has, since a key is the file's default name in the container:"
-        yield from (_declaration(key, alias, stack) for key, alias in result.edits.items())
+        yield from (
+            _external_secret_yaml_line(key, alias, stack) for key, alias in result.edits.items()
+        )
     if result.edits and stack.is_running:  # the swarm does not know the file's version
         yield "If the file's version is below 3.5, write `{external: {name: ALIAS}}` instead."
     if stack.is_running:
@@ -178,7 +182,7 @@ def _next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
         yield "The steps: docs/how-to/from-hand-rotation.md"
 
 
-def _declaration(key: str, name: str, stack: Stack) -> str:
+def _external_secret_yaml_line(key: str, name: str, stack: Stack) -> str:
     """Return the line of a stack file that declares an external secret."""
     from bridge.encode.yaml import inline
 
@@ -189,7 +193,7 @@ def _declaration(key: str, name: str, stack: Stack) -> str:
     return f"  {inline(key)}: {{external: true, name: {inline(name)}}}"
 
 
-def _read_swarm(options: Options, name: str) -> Stack:
+def _read_running_stack(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
     from bridge.decide.services.unknown_kind import may_need_kind_setting
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
@@ -240,7 +244,7 @@ def read_stack(files: Sequence[str], name: str) -> Stack:
     return stack
 
 
-def _validate(secrets: dict[str, Any]) -> None:
+def _validate_secret_entries(secrets: dict[str, Any]) -> None:
     """Raise the ``ConfigError`` that loading these entries would raise."""
     from pydantic import ValidationError
 

@@ -54,7 +54,7 @@ _OPTIONS = (
 )
 
 
-def _with_options(function: Callable[..., None]) -> Callable[..., None]:
+def _add_shared_click_options(function: Callable[..., None]) -> Callable[..., None]:
     for option in reversed(_OPTIONS):
         function = option(function)
     return function
@@ -66,7 +66,7 @@ def database() -> None:
 
 
 @command
-@_with_options
+@_add_shared_click_options
 @click.pass_obj
 def setup(options: Options, /, **given: Any) -> None:
     """Print the script that lets Vault create the users of a database.
@@ -84,7 +84,7 @@ def setup(options: Options, /, **given: Any) -> None:
 
 
 @command
-@_with_options
+@_add_shared_click_options
 @click.pass_obj
 def leave(options: Options, /, **given: Any) -> None:
     """Print the script that returns a database to a static user.

@@ -71,13 +71,13 @@ def deploy(options: Options, /, **given: Any) -> None:
         )
     launcher, folder = Launcher.of(os.environ), Path(os.environ["BRIDGE_DEPLOY_FOLDER"])
     if (folder / _EXPECTED).exists():  # the launcher's call after `docker stack deploy`
-        _finish(options, launcher, folder, given["timeout"])
+        _wait_and_finish_deploy(options, launcher, folder, given["timeout"])
         return
     with open_engine() as engine:
         deployment = Deployment(engine, launcher, options.config)
         if deployment.stack.image == launcher.image:
             join_networks(engine, launcher, deployment.stack.networking)
-            _prepare(options, deployment, folder, given)
+            _review_and_prepare_deploy(options, deployment, folder, given)
         elif given["image"] or (folder / "image").exists():
             raise click.UsageError(f"{launcher.stack_file} names the image: change it there")
         else:
@@ -85,7 +85,7 @@ def deploy(options: Options, /, **given: Any) -> None:
             (folder / "image").write_text(deployment.stack.image)
 
 
-def _prepare(
+def _review_and_prepare_deploy(
     options: Options, deployment: Deployment, folder: Path, arguments: Mapping[str, Any]
 ) -> None:
     from bridge.sidecar.deployment import HAPROXY, install_secrets
@@ -103,19 +103,23 @@ def _prepare(
     install_secrets(deployment.read_secrets())
     for line in _describe_changes(deployment, images):
         say(line, err=options.as_json)
-    code = _review(options, deployment, force=arguments["force"])
+    code = _review_plan_and_findings(options, deployment, force=arguments["force"])
     if staleness := deployment.stale_folder_warning():
         say(f"Warning: {staleness}.", err=True)
     if code:
-        _stop(options, code, "Nothing was deployed. Correct the errors, or use --force.")
+        _exit_without_deploying(
+            options, code, "Nothing was deployed. Correct the errors, or use --force."
+        )
     if arguments["dry_run"]:
-        _stop(options, Exit.DONE, "Nothing was deployed.")
+        _exit_without_deploying(options, Exit.DONE, "Nothing was deployed.")
     if not arguments["yes"]:
         if on_terminal():
             question = "Deploy this, and undo that change?" if staleness else "Deploy this?"
             click.confirm(question, abort=True, err=True)
         elif staleness:
-            _stop(options, Exit.HELD, "Nothing was deployed. To undo that change, use --yes.")
+            _exit_without_deploying(
+                options, Exit.HELD, "Nothing was deployed. To undo that change, use --yes."
+            )
     deployment.engine.tag_pinned_image(images["bridge"], launcher.stack)
     files = [
         (str(launcher.file), replace(launcher, image=images["bridge"]).text(), MODE),
@@ -132,7 +136,7 @@ def _prepare(
     deployment.write(folder, images, registry_auth=arguments["with_registry_auth"])
 
 
-def _stop(options: Options, code: Exit, message: str) -> NoReturn:
+def _exit_without_deploying(options: Options, code: Exit, message: str) -> NoReturn:
     say(message, err=True)
     if options.as_json:
         print_json({"deployed": False, "leader": None})
@@ -159,7 +163,7 @@ def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iter
             yield f'To keep your own {file}, delete its line with "{GENERATED_MARKER}".'
 
 
-def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
+def _review_plan_and_findings(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     """Print the plan and the findings of `check`; return ``Exit.DONE`` if the deploy may go on."""
     from bridge.check import Level
     from bridge.check.folder_lists import POLLING
@@ -189,7 +193,9 @@ def _review(options: Options, deployment: Deployment, *, force: bool) -> Exit:
     return Exit.DONE if force else code
 
 
-def _finish(options: Options, launcher: Launcher, folder: Path, timeout: float) -> None:
+def _wait_and_finish_deploy(
+    options: Options, launcher: Launcher, folder: Path, timeout: float
+) -> None:
     from bridge.report.status.origin import leader_json
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.former_configs import remove_unused

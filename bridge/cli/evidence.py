@@ -22,7 +22,7 @@ from bridge.runtime.text_files import read_lines, read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.evidence.chain import ChainVerdict, Line, Record, SignatureCheck
+    from bridge.evidence.chain import ChainVerdict, EvidenceLine, Record, SignatureCheck
     from bridge.evidence.reader import RecordFilter
     from bridge.evidence.report import AuditReport
     from bridge.model.configuration.desired import Tree
@@ -98,16 +98,16 @@ def evidence(
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
     online = not offline and os.access(options.config, os.R_OK)
     configuration = _load_configuration(options, needed=online or not files)
-    verdict, notes = _verify(
+    verdict, notes = _verify_evidence_log(
         configuration, files, public_key=public_key, partial=partial, offline=offline
     )
-    verdict = _mask_messages(verdict).for_period(since, until)
+    verdict = _mask_secrets_in_messages(verdict).for_period(since, until)
     record_filter = RecordFilter(secret, service, since, until)
     _require_known_names(record_filter, verdict.records, configuration)
     if not verdict.records:
         scope = f" of the instance {configuration.desired.instance}" if configuration else ""
         notes.append(f"there is no record{scope}: with `audit` set, each act gets one")
-    limits = _max_ages(configuration, record_filter, verdict.records)
+    limits = _max_age_by_secret(configuration, record_filter, verdict.records)
     report = AuditReport(
         verdict=verdict, wanted=record_filter, limits=limits, made=time.time(), checked=notes
     )
@@ -117,7 +117,7 @@ def evidence(
     sys.exit(Exit.UNREACHABLE if verdict.unverified else Exit.DONE)
 
 
-def _verify(
+def _verify_evidence_log(
     configuration: Configuration | None,
     files: tuple[str, ...],
     *,
@@ -128,11 +128,11 @@ def _verify(
     """Return the verdict, and notes on the checks that were made."""
     from bridge.evidence.chain import verify
 
-    paths = files or _default_files(configuration)
-    log_exists = bool(files) or _exists(paths[0])
+    paths = files or _configured_audit_files(configuration)
+    log_exists = bool(files) or _file_exists(paths[0])
     try:
         # Before the log: a running bridge writes each record before it moves the head.
-        head, head_note = _read_head(configuration, offline=offline)
+        head, head_note = _read_chain_head_from_swarm(configuration, offline=offline)
     except SwarmError as error:
         if not log_exists:
             raise  # only the swarm knows whether there should be one
@@ -146,20 +146,20 @@ def _verify(
         )
     with _open_verifier(configuration, public_key, offline=offline) as (check, verifier):
         lines = list(_read_log_lines(paths)) if log_exists else []
-        key = None if public_key else _key_name(configuration)
+        key = None if public_key else _transit_key_name(configuration)
         lines = _lines_of_instance(lines, configuration)
         verdict = verify(lines, head, partial=partial, check=check, key=key)
     if public_key:
         verdict = _require_signature(verdict, public_key)
     elif check is None and not offline:
-        verdict = _without_verifier(verdict)
+        verdict = _mark_signatures_unverifiable(verdict)
     notes = _signature_notes(verdict, verifier)
     if is_end_known or offline:
         return verdict, [head_note, *notes]
     return replace(verdict, unverified=(head_note, *verdict.unverified)), notes
 
 
-def _key_name(configuration: Configuration | None) -> str | None:
+def _transit_key_name(configuration: Configuration | None) -> str | None:
     audit = configuration.settings.audit if configuration else None
     return f"{audit.transit.mount}/{audit.transit.key}" if audit and audit.transit else None
 
@@ -168,13 +168,13 @@ def _require_signature(verdict: ChainVerdict, public_key: str) -> ChainVerdict:
     """Fail a log without any signature: whoever rewrites the chain can leave them out."""
     from bridge.evidence.chain import ChainFault
 
-    if verdict.signed or verdict.faults or verdict.lacks_a_check:
+    if verdict.signed or verdict.faults or verdict.has_skipped_checks:
         return verdict
     message = "it has signed no record: the log was rewritten, or is not signed yet"
     return replace(verdict, faults=(ChainFault(public_key, message),))
 
 
-def _without_verifier(verdict: ChainVerdict) -> ChainVerdict:
+def _mark_signatures_unverifiable(verdict: ChainVerdict) -> ChainVerdict:
     from bridge.evidence.chain import SIGNATURE_ACT
 
     if all(record.get("act") != SIGNATURE_ACT for record in verdict.records):
@@ -183,7 +183,7 @@ def _without_verifier(verdict: ChainVerdict) -> ChainVerdict:
     return replace(verdict, unverified=(*verdict.unverified, gap))
 
 
-def _mask_messages(verdict: ChainVerdict) -> ChainVerdict:
+def _mask_secrets_in_messages(verdict: ChainVerdict) -> ChainVerdict:
     """Mask the messages of verified records, which older releases stored unmasked (I6)."""
     from bridge.model.text.masking import mask_stored_text
 
@@ -263,7 +263,7 @@ def _load_configuration(options: Options, *, needed: bool) -> Configuration | No
         return None
 
 
-def _default_files(configuration: Configuration | None) -> tuple[str, ...]:
+def _configured_audit_files(configuration: Configuration | None) -> tuple[str, ...]:
     """Return the configured ``audit.file`` and its rotated files."""
     audit = configuration.settings.audit if configuration else None
     if audit is None or not audit.file:
@@ -275,25 +275,25 @@ def _default_files(configuration: Configuration | None) -> tuple[str, ...]:
     except (FileNotFoundError, NotADirectoryError):
         files = []
     except OSError as error:
-        raise _unreadable(str(audit_file.parent), error) from None
+        raise _unreadable_file_error(str(audit_file.parent), error) from None
     return tuple(sorted(map(str, files))) or (audit.file,)
 
 
-def _exists(name: str) -> bool:
+def _file_exists(name: str) -> bool:
     try:
         return Path(name).exists()
     except OSError as error:
-        raise _unreadable(name, error) from None
+        raise _unreadable_file_error(name, error) from None
 
 
-def _unreadable(name: str, error: OSError) -> NoEvidence:
+def _unreadable_file_error(name: str, error: OSError) -> NoEvidence:
     message = f"{name} cannot be read ({error.strerror})"
     if isinstance(error, PermissionError):
         return NoEvidence(message, hint="run this as root, or name a copy that you may read")
     return NoEvidence(message)
 
 
-def _read_log_lines(files: tuple[str, ...]) -> Iterator[Line]:
+def _read_log_lines(files: tuple[str, ...]) -> Iterator[EvidenceLine]:
     from bridge.evidence.log_files import open_log
     from bridge.evidence.reader import lines_of
 
@@ -305,10 +305,12 @@ def _read_log_lines(files: tuple[str, ...]) -> Iterator[Line]:
             with open_log(Path(name)) as stream:
                 yield from lines_of(name, read_lines(stream, errors="replace"))
         except OSError as error:
-            raise _unreadable(name, error) from None
+            raise _unreadable_file_error(name, error) from None
 
 
-def _lines_of_instance(lines: list[Line], configuration: Configuration | None) -> list[Line]:
+def _lines_of_instance(
+    lines: list[EvidenceLine], configuration: Configuration | None
+) -> list[EvidenceLine]:
     """Return the lines of the configured instance, or else of the only instance in the log."""
     from bridge.evidence.reader import instances_of, lines_of_instance
 
@@ -352,7 +354,7 @@ def _require_known_names(
             )
 
 
-def _max_ages(
+def _max_age_by_secret(
     configuration: Configuration | None, record_filter: RecordFilter, records: Sequence[Record]
 ) -> Mapping[str, float | None]:
     """Return ``max_age`` of each requested secret; with a service filter, of those with records."""
@@ -397,7 +399,7 @@ def _open_verifier(
 ) -> Iterator[tuple[SignatureCheck | None, str]]:
     """Yield a signature check and the verifier's name; None and empty if there is no verifier."""
     if public_key:
-        yield _public_key_check(public_key), f"the public key in {public_key}"
+        yield _verifier_from_public_key(public_key), f"the public key in {public_key}"
     elif (
         configuration and not offline and (audit := configuration.settings.audit) and audit.transit
     ):
@@ -406,7 +408,7 @@ def _open_verifier(
         with closing(Vault(configuration.settings.vault)) as vault:
             vault.outlasts_rate_limits = True
             yield (
-                _transit_check(vault, audit.transit),
+                _verifier_from_vault_transit(vault, audit.transit),
                 f"Vault at {configuration.settings.vault.address}",
             )
     else:
@@ -417,17 +419,18 @@ def _signature_notes(verdict: ChainVerdict, verifier: str) -> list[str]:
     """Return a note on how much of the chain is signed; none without a verifier."""
     if not verifier:
         return []
-    if verdict.lacks_a_check and not verdict.signed:
+    if verdict.has_skipped_checks and not verdict.signed:
         return []
     if not verdict.signed:
         return [f"no record has a signature that is valid by {verifier}"]
     note = f"the records up to {verdict.signed} are signed, verified by {verifier}"
     has_unsigned = bool(verdict.records) and verdict.records[-1]["seq"] > verdict.signed
-    is_plain = has_unsigned and not verdict.lacks_a_check  # else they may have such a signature
+    # else they may have such a signature
+    is_plain = has_unsigned and not verdict.has_skipped_checks
     return [f"{note}; those after it are not signed yet" if is_plain else note]
 
 
-def _read_head(
+def _read_chain_head_from_swarm(
     configuration: Configuration | None, *, offline: bool
 ) -> tuple[AuditHead | None, str]:
     """Return the chain's head from the swarm, if available, and a note on that comparison.
@@ -455,13 +458,13 @@ def _read_head(
 _NOT_COMPARED = "the end of the chain was not compared with the swarm"
 
 
-def _public_key_check(name: str) -> SignatureCheck:
+def _verifier_from_public_key(name: str) -> SignatureCheck:
     from bridge.evidence.public_key import signature_check_from_keys
 
     try:
         content = read_text(name).encode()
     except OSError as error:
-        raise _unreadable(name, error) from None
+        raise _unreadable_file_error(name, error) from None
     return signature_check_from_keys(content, name)
 
 
@@ -471,8 +474,8 @@ _WITHOUT_VAULT = (
 )
 
 
-def _transit_check(vault: Vault, key: TransitKey) -> SignatureCheck:
-    from bridge.evidence.chain import Unverifiable
+def _verifier_from_vault_transit(vault: Vault, key: TransitKey) -> SignatureCheck:
+    from bridge.evidence.chain import UnverifiableSignature
 
     def check(text: str, signature: str) -> str:
         try:
@@ -480,7 +483,7 @@ def _transit_check(vault: Vault, key: TransitKey) -> SignatureCheck:
         except VaultUnreachable as error:
             raise VaultUnreachable(error.message, hint=_WITHOUT_VAULT) from None
         except VaultRefused as error:
-            raise Unverifiable(error.message, hint=error.hint) from None
+            raise UnverifiableSignature(error.message, hint=error.hint) from None
         return "" if valid else "Vault says that it is not one of its key"
 
     return check

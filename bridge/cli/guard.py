@@ -29,7 +29,7 @@ _SOCKET_CHECK = 0.25
 """Seconds between two checks that somebody answers at the socket."""
 
 
-def _socket(_context: click.Context, _option: click.Parameter, value: str) -> Path:
+def _parse_socket_option(_context: click.Context, _option: click.Parameter, value: str) -> Path:
     if not value.startswith("unix:///"):
         raise click.BadParameter("a Unix socket is needed, as in unix:///run/engine/engine.sock")
     return Path(value.removeprefix("unix://"))
@@ -40,14 +40,14 @@ def _socket(_context: click.Context, _option: click.Parameter, value: str) -> Pa
     "--listen",
     metavar="SOCKET",
     required=True,
-    callback=_socket,
+    callback=_parse_socket_option,
     help="The socket to create, as unix://PATH. The bridge's `docker.host` names it.",
 )
 @click.option(
     "--engine",
     metavar="SOCKET",
     required=True,
-    callback=_socket,
+    callback=_parse_socket_option,
     help="The engine's socket, as unix://PATH.",
 )
 @click.option(
@@ -80,17 +80,17 @@ def guard(
 
     if listen.resolve() == engine.resolve():
         raise click.UsageError("--listen would replace the engine's socket: name another path")
-    log, rules = logs.logger(), _rules(options, max_versions)
+    log, rules = logs.logger(), _load_guard_rules(options, max_versions)
     if not options.has_config_file:
         raise click.UsageError(f"there is no {options.config}: name the bridge's file with -c")
     refuse_new_privileges()
     signals = _receive_signals()
-    with _starting_to_listen(listen):
+    with _report_listen_outcome(listen):
         server = Guard(rules, listen, str(engine))
     server.check_engine()
     while server.thread.is_alive():
         if server.has_lost_socket():
-            with _starting_to_listen(listen, message="nobody answered there any more"):
+            with _report_listen_outcome(listen, message="nobody answered there any more"):
                 server.take_socket_back()
         server.write_log.flush_if_due()
         try:
@@ -105,7 +105,7 @@ def guard(
             log.info(Event.STOPPED)
             return
         try:
-            server.rules = _rules(options, max_versions)
+            server.rules = _load_guard_rules(options, max_versions)
             log.info(Event.CONFIGURATION_RELOADED)
         except ConfigError as error:
             for problem in error.problems:
@@ -128,7 +128,7 @@ def _receive_signals() -> queue.Queue[int]:
 
 
 @contextmanager
-def _starting_to_listen(listen: Path, **fields: str) -> Iterator[None]:
+def _report_listen_outcome(listen: Path, **fields: str) -> Iterator[None]:
     """Log that the block has made the guard listen, or end the command with the cause."""
     try:
         yield
@@ -139,7 +139,7 @@ def _starting_to_listen(listen: Path, **fields: str) -> Iterator[None]:
     )
 
 
-def _rules(options: Options, max_versions: int) -> GuardRules:
+def _load_guard_rules(options: Options, max_versions: int) -> GuardRules:
     from bridge.guard.rules import GuardRules
 
     return GuardRules(options.load(swarm_only=True).desired, max_versions)

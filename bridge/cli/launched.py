@@ -50,7 +50,7 @@ def prepare_launched_command(config: str, command: str, arguments: dict[str, obj
         or arguments.get("engine")
         or arguments.get("own")
     ):
-        _note_edit_if_the_swarm_answers(command)
+        _try_warn_of_undeployed_edit(command)
         return config
     if not was_started_by_launcher():
         if command in _COMMANDS_ON_EDITED_CONFIG and os.path.ismount(config) and _is_in_a_task():
@@ -63,16 +63,18 @@ def prepare_launched_command(config: str, command: str, arguments: dict[str, obj
     login = command not in _WITHOUT_LOGIN and not any(map(arguments.get, _OPTIONS_WITHOUT_LOGIN))
     with open_engine() as engine:
         uses_deployed = command in _COMMANDS_ON_DEPLOYED_CONFIG and Path(config) == launcher.config
-        if uses_deployed and (deployed := _prepare_deployed(engine, launcher, login=login)):
+        if uses_deployed and (
+            deployed := _prepare_with_deployed_config(engine, launcher, login=login)
+        ):
             return deployed
         if login or command in _COMMANDS_ON_EDITED_CONFIG:
-            _prepare_edited(engine, launcher, config, command, login=login)
+            _prepare_with_local_config(engine, launcher, config, command, login=login)
         else:
-            _note_edit(engine, launcher, Path(config))
+            _warn_of_undeployed_edit(engine, launcher, Path(config))
     return config
 
 
-def _note_edit_if_the_swarm_answers(command: str) -> None:
+def _try_warn_of_undeployed_edit(command: str) -> None:
     if not was_started_by_launcher() or command in _WITHOUT_NOTE:
         return
     from bridge.sidecar.engine import open_engine
@@ -80,10 +82,10 @@ def _note_edit_if_the_swarm_answers(command: str) -> None:
 
     launcher = Launcher.of(os.environ)
     with suppress(SwarmError), open_engine(timeout=_ENGINE_TIMEOUT) as engine:
-        _note_edit(engine, launcher, launcher.config)
+        _warn_of_undeployed_edit(engine, launcher, launcher.config)
 
 
-def _note_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> None:
+def _warn_of_undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> None:
     """Say if the running stack lacks an edit, which often explains a command's answer."""
     from bridge.sidecar.edits import undeployed_edit
 
@@ -95,7 +97,9 @@ def _is_in_a_task() -> bool:
     return bool(os.environ.get("BRIDGE_HOST") and this_container())
 
 
-def _prepare_deployed(engine: OperatorEngine, launcher: Launcher, *, login: bool) -> str:
+def _prepare_with_deployed_config(
+    engine: OperatorEngine, launcher: Launcher, *, login: bool
+) -> str:
     """Take on the deployed bridge's environment and login.
 
     Return the path of a copy of its configuration; empty if none is deployed.
@@ -111,7 +115,7 @@ def _prepare_deployed(engine: OperatorEngine, launcher: Launcher, *, login: bool
     if login:
         with suppress(SwarmError):  # the login needs a task too, and warns below
             join_deployed_networks(engine, launcher, service)
-    _note_edit(engine, launcher, launcher.config)
+    _warn_of_undeployed_edit(engine, launcher, launcher.config)
     adopt_environment(dict(variable.partition("=")[::2] for variable in container.get("Env") or ()))
     if login:
         names = mounted_secrets(container)
@@ -124,7 +128,7 @@ def _prepare_deployed(engine: OperatorEngine, launcher: Launcher, *, login: bool
     return str(copy)
 
 
-def _prepare_edited(
+def _prepare_with_local_config(
     engine: OperatorEngine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
     from bridge.sidecar.deployment import Deployment, install_secrets
@@ -140,7 +144,7 @@ def _prepare_edited(
         if staleness := deployment.stale_folder_warning():
             say(f"Note: {staleness}.", err=True)
         elif command != "policy" or not awaits_adoption(engine, entries):
-            _note_edit(engine, launcher, Path(config))
+            _warn_of_undeployed_edit(engine, launcher, Path(config))
     if login:
         install_secrets(deployment.read_secrets())
 

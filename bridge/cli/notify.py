@@ -18,7 +18,7 @@ def notify(options: Options, *, test: bool) -> None:
     """
     from bridge.errors import NotDelivered
     from bridge.model.reporting.findings import Finding, Level
-    from bridge.report.notifications.messages import trial_message
+    from bridge.report.notifications.messages import notification_test_message
     from bridge.servers.receiver import send
 
     configuration = options.load()
@@ -29,7 +29,7 @@ def notify(options: Options, *, test: bool) -> None:
     receivers = configuration.settings.notify
     if not receivers:
         raise click.UsageError("the configuration has no `notify`")
-    message, findings = trial_message(configuration.desired.instance), list[Finding]()
+    message, findings = notification_test_message(configuration.desired.instance), list[Finding]()
     for index, receiver in enumerate(receivers):
         finding = Finding(Level.OK, f"notify[{index}]", f"{receiver.url_file}: accepted")
         try:

@@ -89,7 +89,7 @@ def plan(
         print_plan(planned, forecast, output, max_in_flight=max_in_flight, verbose=options.verbose)
         print_snapshot_age(snapshot, output, at)
         if out:
-            output.print(_written_message(out, from_local_bridge=snapshot is not None))
+            output.print(_plan_written_message(out, from_local_bridge=snapshot is not None))
     if tell and forecast.changes:
         sys.exit(Exit.CHANGES)
     sys.exit(exit_code(forecast))
@@ -107,7 +107,7 @@ def _write_plan(out: Path, text: str) -> None:
         write_atomically(out, text.encode(), 0o600)
 
 
-def _written_message(out: Path, *, from_local_bridge: bool) -> str:
+def _plan_written_message(out: Path, *, from_local_bridge: bool) -> str:
     """Return a message on where the plan was written, and how to carry it out.
 
     Args:

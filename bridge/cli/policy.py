@@ -75,13 +75,13 @@ def policy(
     from bridge.report.policy.script import setup_script
 
     if engine:
-        _print_engine_rules(options)
+        _print_docker_proxy_rules(options)
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
     is_for_others = any((custody, pipeline, reader, requester))
     prints_own = any((only, options.as_json, not is_for_others))
-    kept = _kept_rules(configuration, warns=only) if prints_own else []
+    kept = _rules_for_leftover_credentials(configuration, warns=only) if prints_own else []
     bridge_parts, reader_parts = (
         written.policy_parts(desired, vault, kept),
         written.reader_policies(desired, vault),
@@ -113,16 +113,16 @@ def policy(
         _print_policy(bridge_parts, part)
 
 
-def _print_engine_rules(options: Options) -> None:
+def _print_docker_proxy_rules(options: Options) -> None:
     from bridge.report.policy import engine as engine_policy
 
     if options.as_json:
-        print_json({"engine": engine_policy.rights_json()})
+        print_json({"engine": engine_policy.permitted_engine_calls_json()})
     else:
         click.echo(engine_policy.haproxy_config(), nl=False)
 
 
-def _kept_rules(configuration: Configuration, *, warns: bool) -> list[Rule]:
+def _rules_for_leftover_credentials(configuration: Configuration, *, warns: bool) -> list[Rule]:
     """Return the rules for credentials in the swarm that no entry covers, and say so on stderr.
 
     Args:

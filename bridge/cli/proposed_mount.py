@@ -22,14 +22,16 @@ def proposed_mount(options: Options, remedy: str) -> str:
     try:
         configuration = load_without_vault(options.config, os.environ)
     except ConfigError:
-        _warn(DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}")
+        _warn_of_doubtful_mount(DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}")
         return DEFAULT_MOUNT
     vault = configuration.settings.vault
     mount = own_mount(vault)
     if others := sorted(kv_mounts(configuration.desired, vault) - {mount}):
-        _warn(mount, f"though the configuration uses {', '.join(others)}. {remedy}")
+        _warn_of_doubtful_mount(
+            mount, f"though the configuration uses {', '.join(others)}. {remedy}"
+        )
     return mount
 
 
-def _warn(mount: str, doubt: str) -> None:
+def _warn_of_doubtful_mount(mount: str, doubt: str) -> None:
     say(f"Warning: the mount {mount}/ is proposed, {doubt}.", err=True)

@@ -80,9 +80,11 @@ def render(
     if own and (env or compose_version or instance):
         raise click.UsageError("--own is a file of its own, with the stack's version")
     if own:
-        _print_own_configs(options)
+        _print_override_for_bridge_configs(options)
         return
-    absent = _print_names(options, read_stack(files, stack), compose_version, instance, env=env)
+    absent = _print_current_secret_names(
+        options, read_stack(files, stack), compose_version, instance, env=env
+    )
     if absent:
         say(
             f"No version of {', '.join(absent)} is mirrored yet that may be deployed;"
@@ -92,7 +94,7 @@ def render(
         sys.exit(Exit.HELD)
 
 
-def _print_own_configs(options: Options) -> None:
+def _print_override_for_bridge_configs(options: Options) -> None:
     from bridge.runtime.text_files import read_bytes
     from bridge.setup.render import own_configs_override
 
@@ -104,7 +106,7 @@ def _print_own_configs(options: Options) -> None:
     click.echo(own_configs_override(instance, files), nl=False)
 
 
-def _print_names(
+def _print_current_secret_names(
     options: Options, stack: Stack, version: str, instance: str, *, env: bool
 ) -> tuple[str, ...]:
     """Print the names in the requested form; return the secrets that have no version."""
@@ -116,10 +118,10 @@ def _print_names(
     for desired, view in _read_instances(options, instance):
         names = current_names(desired, view)
         if by_keys:
-            keys = _stack_keys(stack, desired, view)
+            keys = _secret_names_by_stack_key(stack, desired, view)
             known_keys.update(key for key, name in keys.items() if name)
             names = _without_aliases(names.by_key(keys), stack, keys, desired, view)
-        _warn_of_pending(names, view)
+        _warn_of_unfinished_rollouts(names, view)
         by_instance[desired.instance] = names
     names = merge_names(by_instance)
     if unknown_keys := [key for key in stack.used() if key not in known_keys]:
@@ -188,7 +190,7 @@ def _without_aliases(
     return names
 
 
-def _warn_of_pending(names: CurrentNames, view: SwarmView) -> None:
+def _warn_of_unfinished_rollouts(names: CurrentNames, view: SwarmView) -> None:
     pending = {
         current.docker_name
         for current in names.current.values()
@@ -205,7 +207,7 @@ def _warn_of_pending(names: CurrentNames, view: SwarmView) -> None:
         )
 
 
-def _stack_keys(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
+def _secret_names_by_stack_key(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
     from bridge.setup.render import assumed_keys, keys_in_configuration, keys_in_files
 
     if stack.services:

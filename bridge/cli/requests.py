@@ -96,8 +96,8 @@ def _command_callback(
     def run(
         options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **arguments: Any
     ) -> None:
-        from bridge.operate.fresh_read import read_through_leader
-        from bridge.operate.own_read import read_even_without_leader
+        from bridge.operate.fresh_read import ask_leader_to_read_vault
+        from bridge.operate.own_read import read_vault_via_leader_or_directly
         from bridge.operate.requests import Operator
         from bridge.runtime.clock import Clock
         from bridge.runtime.processes import this_account
@@ -105,15 +105,17 @@ def _command_callback(
 
         configuration, desired, docker = _load_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
-            read_vault = partial(read_through_leader, swarm, desired.instance, Clock())
+            read_vault = partial(ask_leader_to_read_vault, swarm, desired.instance, Clock())
             if is_rollback and configuration and arguments["to"] is None:
-                read_vault = partial(read_even_without_leader, swarm, configuration, Clock())
+                read_vault = partial(
+                    read_vault_via_leader_or_directly, swarm, configuration, Clock()
+                )
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
             summary = make_request(operator, **arguments)
             if not options.as_json:
                 say(summary)
                 if operator.has_requested and not wait:
-                    say(_not_awaited_note(**arguments))
+                    say(_request_only_recorded_message(**arguments))
             code = None
             try:
                 if wait and configuration is None:
@@ -125,7 +127,7 @@ def _command_callback(
                     follow = partial(
                         _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    code = _await_all(
+                    code = _wait_for_all_requests(
                         options,
                         operator,
                         names,
@@ -139,17 +141,17 @@ def _command_callback(
                 if options.as_json:
                     print_json({"asked": summary, "done": done})
                 elif done:
-                    say(_last_line(wait))
+                    say(_success_message(wait))
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(run), make_request)
 
 
-def _last_line(wait: object) -> str:
+def _success_message(wait: object) -> str:
     return "Done. The former credential is no longer valid." if wait == WaitUntil.ENDED else "Done."
 
 
-def _await_all(
+def _wait_for_all_requests(
     options: Options,
     operator: Operator,
     names: Iterable[str],
@@ -171,11 +173,11 @@ def _await_all(
         plan = follow(name, remaining, expected=expected)
         codes.append(_report_outcome(options, plan, name, expected, is_rollback=is_rollback))
         if until == WaitUntil.ENDED:
-            codes.append(_report_unrevoked(plan, name))
+            codes.append(_warn_of_unrevoked_credentials(plan, name))
     return max(codes)
 
 
-def _report_unrevoked(plan: Plan, name: str) -> Exit:
+def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
     """Warn if the credential that was to be replaced is still valid, and return the exit code."""
     from bridge.decide.commands.pending_work import still_valid_former_generations
 
@@ -196,7 +198,7 @@ def _report_unrevoked(plan: Plan, name: str) -> Exit:
     return Exit.HELD
 
 
-def _not_awaited_note(
+def _request_only_recorded_message(
     *, name: str, now: bool = False, revoke_first: bool = False, **_: object
 ) -> str:
     """Return the note that a command's exit code says nothing about the result."""

@@ -43,7 +43,7 @@ def run(options: Options) -> None:
     from bridge.publish.sinks import create_sinks
     from bridge.publish.vault_status import VaultStatusSink
     from bridge.runtime.processes import refuse_new_privileges
-    from bridge.servers.rechecks import Rechecks
+    from bridge.servers.rechecks import PeriodicLoginChecks
     from bridge.servers.vault import Vault
 
     # SIGTERM is a clean exit also while no loop handles it: at start-up and during a reload.
@@ -64,7 +64,7 @@ def run(options: Options) -> None:
         (*create_sinks(heartbeat, log), status, *([screen] if screen else [])), log
     )
     sighup, pending_evidence = _SighupHandler(), PendingEvidence()
-    last_swarm_read, rechecks = LastSwarmRead(), Rechecks()  # both outlive a reload
+    last_swarm_read, rechecks = LastSwarmRead(), PeriodicLoginChecks()  # both outlive a reload
     while True:
         publishing.configure(configuration)
         with (
@@ -99,7 +99,7 @@ def run(options: Options) -> None:
                 vault.close()
                 vault = Vault(configuration.settings.vault)
         except ConfigError as error:
-            heartbeat.config_errors = _log_rejection(error)
+            heartbeat.config_errors = _log_rejected_configuration(error)
     publishing.close()
     vault.close()
     log.info(Event.STOPPED)
@@ -107,7 +107,7 @@ def run(options: Options) -> None:
         _print_final_status(screen)
 
 
-def _log_rejection(error: ConfigError) -> tuple[str, ...]:
+def _log_rejected_configuration(error: ConfigError) -> tuple[str, ...]:
     """Log the problems of a reloaded configuration, and return their messages."""
     messages = tuple(map(str, error.problems))
     for message in messages:

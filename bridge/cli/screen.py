@@ -13,9 +13,9 @@ from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
-from bridge.decide.status.advice_facts import settings_already_made
+from bridge.decide.status.advice_facts import settings_already_configured
 from bridge.encode.console import TextConsole
-from bridge.report.terminal.live_lines import live_lines, name_width, roll_line
+from bridge.report.terminal.live_lines import live_lines, name_column_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, updated_progress
 from bridge.report.terminal.rows import DONE, HELD, print_wrapped
 
@@ -73,7 +73,7 @@ class Screen:
         self.configured.clear()
         for secret in configuration.desired.secrets:
             self.kinds[secret.name] = secret.kind
-            self.configured[secret.name] = tuple(settings_already_made(secret))
+            self.configured[secret.name] = tuple(settings_already_configured(secret))
         self._refresh()
 
     def set_waiting_message(self, text: str) -> None:
@@ -100,17 +100,19 @@ class Screen:
             leader = (
                 f"The bridge on {self.progress.leader}" if self.progress.leader else "This bridge"
             )
-            self._print_permanent(Text(f"{leader} leads.", style="dim"))
+            self._print_permanent_line(Text(f"{leader} leads.", style="dim"))
         for name in self.progress.created:
-            self._print_permanent(Text.assemble(("+", DONE), f" {name}"))
+            self._print_permanent_line(Text.assemble(("+", DONE), f" {name}"))
         for roll in self.progress.ended:
-            self._print_permanent(roll_line(roll, report.at, name_width(self.progress, width)))
+            self._print_permanent_line(
+                roll_line(roll, report.at, name_column_width(self.progress, width))
+            )
 
     def close(self) -> None:
         """Remove the live lines, and print a blank line below the permanent ones."""
         self._stop_live_display()
         if self._has_printed:
-            self._print_permanent(Text())
+            self._print_permanent_line(Text())
             self._has_printed = False
 
     def _stop_live_display(self) -> None:
@@ -131,12 +133,12 @@ class Screen:
         if text.strip():
             line = Text(text.rstrip("\n"))
             line.stylize(HELD if text.startswith("!") else "", 0, 1)
-            self._print_permanent(line, whole=True)
+            self._print_permanent_line(line, whole=True)
 
     def flush(self) -> None:
         """Do nothing: each line is written at once."""
 
-    def _print_permanent(self, line: Text, *, whole: bool = False) -> None:
+    def _print_permanent_line(self, line: Text, *, whole: bool = False) -> None:
         """Print a permanent line.
 
         Args:

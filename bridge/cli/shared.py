@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from bridge.loop.controller import Loop
     from bridge.loop.outage import LastSwarmRead
     from bridge.model.cycle.plan import CycleReport
-    from bridge.servers.rechecks import Rechecks
+    from bridge.servers.rechecks import PeriodicLoginChecks
     from bridge.servers.vault import Vault
 
 
@@ -152,7 +152,7 @@ class Options:
         screen = Screen(live=self.shows_live_progress, first=first, only=only)
         if screen.live:
             write = brief_formatter(screen.kinds, table=table, configured=screen.configured)
-            logs.configure_brief(screen, write)
+            logs.configure_for_progress_display(screen, write)
         return screen
 
     def instance(self) -> str:
@@ -203,7 +203,7 @@ class Options:
             configuration = load(self.config, os.environ)
         desired = replace(configuration.desired, apply_fields=apply_fields)
         configuration = replace(configuration, desired=desired)
-        logs.bind_identity(desired.instance, this_host())
+        logs.add_instance_and_bridge_to_logs(desired.instance, this_host())
         warnings = configuration.warnings if warn else ()
         if log_ignored:
             warnings += configuration.ignored_variables
@@ -329,7 +329,7 @@ class _Command(click.Command):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
-        name = self._names(ctx)[0]
+        name = self._command_path_words(ctx)[0]
         if name not in _PORTABLE and not is_linux():
             raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
@@ -339,7 +339,7 @@ class _Command(click.Command):
         )
         return super().invoke(ctx)
 
-    def _names(self, ctx: click.Context) -> list[str]:
+    def _command_path_words(self, ctx: click.Context) -> list[str]:
         """Return the words that name the command, such as ``config`` and ``show``."""
         names, parent = [str(self.name)], ctx.parent
         while parent and parent.parent:
@@ -348,7 +348,7 @@ class _Command(click.Command):
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the examples last, just above the prompt."""
-        examples = EXAMPLES.get(" ".join(self._names(ctx)), {})
+        examples = EXAMPLES.get(" ".join(self._command_path_words(ctx)), {})
         with formatter.section("Examples"):
             for description, line in examples.items():
                 formatter.write(f"{'':{formatter.current_indent}}# {description}\n")
@@ -379,7 +379,7 @@ def open_loop(
     unwritten: PendingEvidence | None = None,
     knowledge: LastSwarmRead | None = None,
     *,
-    rechecks: Rechecks | None = None,
+    rechecks: PeriodicLoginChecks | None = None,
 ) -> Iterator[Loop]:
     """Yield a loop that stops after its current action on SIGTERM and SIGINT.
 

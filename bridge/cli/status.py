@@ -75,7 +75,7 @@ def status(
             "--watch needs a terminal, and cannot be combined with --json or --vault"
         )
     if not watch:
-        observation = _observe(options.load(), ask_vault=ask_vault)
+        observation = _read_swarm_and_status(options.load(), ask_vault=ask_vault)
         if options.as_json:
             _print_json(observation, name)
         else:
@@ -98,7 +98,7 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
     has_printed = scrolled = False
     while True:
         try:
-            observation, out = _observe(options.load(), only_swarm=True), console()
+            observation, out = _read_swarm_and_status(options.load(), only_swarm=True), console()
         except ELECTION_ERRORS as error:
             if not has_printed:
                 raise
@@ -122,7 +122,7 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class _Observation:
+class _SwarmReadWithStatus:
     """One read of the swarm, with the status derived from it."""
 
     desired: Desired
@@ -146,15 +146,15 @@ class _Observation:
         raise click.UsageError(f"there is no secret {name}: {hint}")
 
 
-def _observe(
+def _read_swarm_and_status(
     configuration: Configuration, *, ask_vault: bool = False, only_swarm: bool = False
-) -> _Observation:
+) -> _SwarmReadWithStatus:
     from bridge.decide.commands.pending_work import why_request_waits
-    from bridge.decide.status.unchecked import with_leaders_precheck_state
+    from bridge.decide.status.unchecked import with_prechecks_skipped_by_leader
     from bridge.leader.lease import read_lease_holder
     from bridge.observe.swarm.read import read_swarm_view
     from bridge.operate.daemon_client import VAULT_TIME_BUDGET
-    from bridge.report.status.pending import with_unstarted_changes
+    from bridge.report.status.pending import plan_as_shown_by_status
     from bridge.report.vault_status.requests import requests_status
     from bridge.servers.swarm import Swarm
 
@@ -187,11 +187,11 @@ def _observe(
         )
         for name, request in view.wishes.items()
     }
-    plan = with_unstarted_changes(result.plan, view.wishes, leader, obstacles)
-    plan = with_leaders_precheck_state(plan, holder, desired, view, now)
+    plan = plan_as_shown_by_status(result.plan, view.wishes, leader, obstacles)
+    plan = with_prechecks_skipped_by_leader(plan, holder, desired, view, now)
     result = replace(result, plan=plan)
     requests = requests_status(view, configured=configuration.settings.vault.requests is not None)
-    return _Observation(
+    return _SwarmReadWithStatus(
         desired=desired, view=view, holder=holder, shown=result, now=now, requests=requests
     )
 
@@ -206,7 +206,7 @@ def _prefers_leader_view(leader: LeaderLeaseHolder | None, vault_error: str) -> 
     return bool(vault_error)  # only this command may be cut off
 
 
-def _exit_code(observation: _Observation, name: str) -> Exit:
+def _exit_code(observation: _SwarmReadWithStatus, name: str) -> Exit:
     from bridge.report.status.exits import exit_code
 
     plan = observation.shown.plan
@@ -216,17 +216,21 @@ def _exit_code(observation: _Observation, name: str) -> Exit:
     return exit_code(plan)
 
 
-def _print_json(observation: _Observation, name: str) -> None:
+def _print_json(observation: _SwarmReadWithStatus, name: str) -> None:
     from bridge.report.instance_holds import instance_holds_json
     from bridge.report.status.aliases import with_aliases
     from bridge.report.status.one_secret import secret_details_json
-    from bridge.report.status.origin import credential_json, leader_json, vault_data_origin_json
+    from bridge.report.status.origin import (
+        leader_json,
+        own_credential_expiry_json,
+        vault_data_origin_json,
+    )
     from bridge.report.status.table import status_json
 
     result = observation.shown
     bridge = {
         "leader": leader_json(observation.holder),
-        "credential": credential_json(result.credential_expiry),
+        "credential": own_credential_expiry_json(result.credential_expiry),
     }
     vault = {
         "vault_asked": result.queried_vault,
@@ -245,7 +249,7 @@ def _print_json(observation: _Observation, name: str) -> None:
 
 
 def _print_text(
-    observation: _Observation, name: str, out: Console, *, wide: bool, whole: bool
+    observation: _SwarmReadWithStatus, name: str, out: Console, *, wide: bool, whole: bool
 ) -> None:
     from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
     from bridge.report.status.guesses import guessed_worker_warnings
@@ -255,7 +259,7 @@ def _print_text(
         print_credential_expiry,
         print_leader,
         print_snapshot_age,
-        print_unreachable,
+        print_vault_unreachable,
     )
     from bridge.report.status.requests import request_lines
     from bridge.report.status.table import print_status
@@ -285,7 +289,7 @@ def _print_text(
     queried = result.queried_vault or result.snapshot is not None
     print_leader(observation.holder, out, now, leased=has_leases(conditions), asked=queried)
     if result.unreachable and not result.queried_vault:
-        print_unreachable(result.unreachable, out)
+        print_vault_unreachable(result.unreachable, out)
     print_snapshot_age(result.snapshot, out, now, command="status")
     print_credential_expiry(result.credential_expiry, out, now)
 

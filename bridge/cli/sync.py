@@ -114,7 +114,7 @@ def sync(
 
 def _selected_part_of_plan(selection: SecretSelection, plan: Plan) -> Plan:
     """Return the selected part of a plan, after a note on each name that it leaves out."""
-    for name in selection.unreported_names(plan):
+    for name in selection.names_without_status(plan):
         say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
     return selection.filter_plan(plan, time.time())
 

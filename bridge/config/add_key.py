@@ -31,12 +31,12 @@ def with_key(text: str, parent: Key, name: str, value: str) -> str | None:
     except (LookupError, yaml.YAMLError, ConfigError):
         return None
     # Through an anchor, the key would reach other mappings too.
-    if after.problems or after.data != _with_value(before.data, (*parent, name), value):
+    if after.problems or after.data != _with_nested_value(before.data, (*parent, name), value):
         return None
     return edited
 
 
-def _with_value(data: Any, key: Key, value: str) -> Any:
+def _with_nested_value(data: Any, key: Key, value: str) -> Any:
     if not key:
         return value
-    return {**data, key[0]: _with_value(data.get(key[0]), key[1:], value)}
+    return {**data, key[0]: _with_nested_value(data.get(key[0]), key[1:], value)}

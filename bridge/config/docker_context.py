@@ -28,7 +28,9 @@ def current_engine(environ: Mapping[str, str]) -> tuple[dict[str, str], str]:
     if host := environ.get("DOCKER_HOST", "").strip():
         uses_tls = environ.get("DOCKER_TLS_VERIFY") or environ.get("DOCKER_TLS")
         certificates = Path(environ.get("DOCKER_CERT_PATH") or folder).absolute()
-        return _engine_keys(_with_scheme(host), certificates if uses_tls else None), "$DOCKER_HOST"
+        return _docker_host_and_tls_settings(
+            _with_scheme(host), certificates if uses_tls else None
+        ), "$DOCKER_HOST"
     name = environ.get("DOCKER_CONTEXT") or _current_context(folder / "config.json")
     if name in ("", "default"):
         return {}, ""
@@ -38,7 +40,7 @@ def current_engine(environ: Mapping[str, str]) -> tuple[dict[str, str], str]:
         host = str(meta["Endpoints"]["docker"]["Host"])
     except (OSError, ValueError, LookupError, TypeError):
         raise _context_error(origin, f"it is missing or unreadable in {folder}") from None
-    return _engine_keys(host, folder / "contexts/tls" / key / "docker"), origin
+    return _docker_host_and_tls_settings(host, folder / "contexts/tls" / key / "docker"), origin
 
 
 def _with_scheme(host: str) -> str:
@@ -59,7 +61,7 @@ def _current_context(config: Path) -> str:
         ) from None
 
 
-def _engine_keys(host: str, certificates: Path | None) -> dict[str, str]:
+def _docker_host_and_tls_settings(host: str, certificates: Path | None) -> dict[str, str]:
     if certificates is None or not host.lower().startswith("tcp://"):
         return {"host": host}
     files = {key: str(certificates / name) for key, name in _TLS_FILES.items()}

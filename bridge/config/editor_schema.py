@@ -57,11 +57,13 @@ def _field_docstrings() -> dict[tuple[str, str], str]:
                 ):
                     docstring = inspect.cleandoc(str(text.value.value))
                     docstrings[class_def.name, field.target.id] = docstring
-    _add_inherited(docstrings, models)
+    _add_inherited_docstrings(docstrings, models)
     return docstrings
 
 
-def _add_inherited(docstrings: dict[tuple[str, str], str], models: list[type[Model]]) -> None:
+def _add_inherited_docstrings(
+    docstrings: dict[tuple[str, str], str], models: list[type[Model]]
+) -> None:
     """Give each inherited field the docstring that it has in its base."""
     for model in models:  # a base comes before its subclasses
         for base in model.__bases__:
@@ -89,22 +91,29 @@ def keys_at(key_path: tuple[str | int, ...]) -> list[str]:
     nodes = [schema]
     for part in key_path:
         nodes = [
-            child for node in nodes for child in _children(node, part) if isinstance(child, dict)
+            child
+            for node in nodes
+            for child in _child_schemas(node, part)
+            if isinstance(child, dict)
         ]
-        nodes = [node for child in nodes for node in _alternatives(schema, child)]
+        nodes = [node for child in nodes for node in _alternative_schemas(schema, child)]
     return sorted({key for node in nodes for key in node.get("properties", {})})
 
 
-def _children(node: dict[str, Any], part: str | int) -> list[Any]:
+def _child_schemas(node: dict[str, Any], part: str | int) -> list[Any]:
     if isinstance(part, int):
         return [node.get("items")]
     return [node.get("properties", {}).get(part) or node.get("additionalProperties")]
 
 
-def _alternatives(schema: dict[str, Any], node: dict[str, Any]) -> list[dict[str, Any]]:
+def _alternative_schemas(schema: dict[str, Any], node: dict[str, Any]) -> list[dict[str, Any]]:
     if "$ref" in node:
         return [schema["$defs"][node["$ref"].rsplit("/", 1)[1]]]
     options = node.get("anyOf") or node.get("oneOf")
     if options:
-        return [alternative for option in options for alternative in _alternatives(schema, option)]
+        return [
+            alternative
+            for option in options
+            for alternative in _alternative_schemas(schema, option)
+        ]
     return [node]

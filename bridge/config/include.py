@@ -33,7 +33,7 @@ def read_with_includes(file: str) -> YamlDocument:
             included files, are in ``problems``.
     """
     main = read(file)
-    _drop_extensions(main.data)
+    _drop_x_prefixed_keys(main.data)
     patterns = main.data.get("include")
     loaded = {Path(file).resolve()}
     for index, pattern in enumerate(patterns if isinstance(patterns, list) else ()):
@@ -73,7 +73,7 @@ def _include_file(main: YamlDocument, file: str) -> None:
     if main.values > MAX_VALUES:
         message = f"with this file the configuration exceeds the limit of {MAX_VALUES:,} values"
         raise ConfigError((ConfigProblem(file, 0, "", message),))
-    _drop_extensions(included.data)
+    _drop_x_prefixed_keys(included.data)
     main.problems += included.problems
     for key, value in included.data.items():
         if key not in _INCLUDABLE_KEYS:
@@ -117,7 +117,7 @@ def _add_trees(main: YamlDocument, included: YamlDocument, trees: list[Any]) -> 
         merged.append(tree)
 
 
-def _drop_extensions(data: dict[str, Any]) -> None:
+def _drop_x_prefixed_keys(data: dict[str, Any]) -> None:
     """Remove top-level ``x-...`` keys, which as in Compose only hold YAML anchors."""
     for key in [key for key in data if key.startswith("x-")]:
         del data[key]

@@ -128,21 +128,26 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
     model = schema.document_model(kinds.KINDS)
     document: schema.Document | None = None
     secrets: list[DesiredSecret] = []
-    for batch in _batches(source.data):
+    for batch in _split_into_secret_batches(source.data):
         try:
             document = model.model_validate(batch)
         except ValidationError as error:
             problems += problems_from_pydantic(source, error)
         if document and not problems:
-            secrets += (_secret(*named, document, folder) for named in document.secrets.items())
+            secrets += (
+                _build_desired_secret(*named, document, folder)
+                for named in document.secrets.items()
+            )
     if problems:
         raise ConfigError(
-            tuple({_attribute_to_variable(p, from_environment) for p in problems})
+            tuple({_blame_environment_variable(p, from_environment) for p in problems})
         ) from None
     assert document is not None  # noqa: S101 - without a document there are problems
-    settings = _settings(document, folder)
+    settings = _build_settings(document, folder)
     rules = service_rules(source.data, document.rollout.services)
-    desired = _desired(document, tuple(secrets), probes_of(document.verify, folder), rules)
+    desired = _build_desired_state(
+        document, tuple(secrets), probes_of(document.verify, folder), rules
+    )
     warnings = config_warnings(source, document.vault.address)
     warnings += tuple(default_mount_warnings(source, desired, settings.vault))
     return Configuration(desired, settings, warnings, ignored)
@@ -170,14 +175,14 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
     resolve_path = partial(in_folder, Path(file).absolute().parent)
-    return SwarmOnlyConfig(str(instance), _docker(docker, resolve_path))
+    return SwarmOnlyConfig(str(instance), _build_docker_settings(docker, resolve_path))
 
 
 _BATCH_SIZE = 200
 """Number of secrets that are validated at once."""
 
 
-def _batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]:
+def _split_into_secret_batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]:
     """Yield copies of the file's data, each with one batch of the secrets and all other keys.
 
     A secret's pydantic models take five times the memory of the values built from them.
@@ -193,7 +198,9 @@ def _batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 def fill_from_environment(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
     """Fill absent keys from the environment; return the variable behind each dotted key."""
-    return _fill_vault(data, variables_of(data, environ)) | _fill_engine(data, environ)
+    return _fill_vault_keys_from_environment(
+        data, variables_of(data, environ)
+    ) | _fill_docker_keys_from_environment(data, environ)
 
 
 def variables_of(data: dict[str, Any], environ: Mapping[str, str]) -> VaultVariables:
@@ -202,7 +209,9 @@ def variables_of(data: dict[str, Any], environ: Mapping[str, str]) -> VaultVaria
     return VaultVariables.of_bridge(environ, has_address=has_address)
 
 
-def _fill_vault(data: dict[str, Any], variables: VaultVariables) -> dict[str, str]:
+def _fill_vault_keys_from_environment(
+    data: dict[str, Any], variables: VaultVariables
+) -> dict[str, str]:
     filled = {}
     for key, value in variables.settings.items():
         vault = data.setdefault("vault", {})
@@ -212,7 +221,9 @@ def _fill_vault(data: dict[str, Any], variables: VaultVariables) -> dict[str, st
     return filled
 
 
-def _fill_engine(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
+def _fill_docker_keys_from_environment(
+    data: dict[str, Any], environ: Mapping[str, str]
+) -> dict[str, str]:
     given = data.get("docker") or {}
     if not isinstance(given, dict) or given.get("host") is not None:
         return {}
@@ -225,14 +236,14 @@ def _fill_engine(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, 
     return {f"docker.{key}": origin for key in keys}
 
 
-def _attribute_to_variable(
+def _blame_environment_variable(
     problem: ConfigProblem, from_environment: Mapping[str, str]
 ) -> ConfigProblem:
     variable = from_environment.get(problem.key)
     return ConfigProblem(variable, 0, problem.key, problem.message) if variable else problem
 
 
-def _desired(
+def _build_desired_state(
     document: schema.Document,
     secrets: tuple[DesiredSecret, ...],
     verify: tuple[Probe, ...],
@@ -245,7 +256,7 @@ def _desired(
         rollout=Rollout(
             max_in_flight=in_flight if isinstance(in_flight, int) else 1,
             part_in_flight=in_flight if isinstance(in_flight, float) else 0.0,
-            waves=_waves(rollout),
+            waves=_build_waves(rollout),
             settle=rollout.settle,
             settle_max=rollout.settle_max,
             bake=rollout.bake,
@@ -261,18 +272,18 @@ def _desired(
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),
         max_services=document.limits.max_services if document.limits else None,
-        discovery=_discovery(document.discovery) if document.discovery else (),
-        trees=tuple(_tree(tree, document) for tree in document.trees),
+        discovery=_build_discovery_grants(document.discovery) if document.discovery else (),
+        trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
         verify=verify,
     )
 
 
-def _discovery(discovery: Discovery) -> tuple[Grant, ...]:
+def _build_discovery_grants(discovery: Discovery) -> tuple[Grant, ...]:
     allowed = discovery.allow_services.items()
     return tuple(Grant(services, tuple(secrets)) for services, secrets in allowed)
 
 
-def _waves(order: schema.Rollout | Order) -> Waves:
+def _build_waves(order: schema.Rollout | Order) -> Waves:
     named = (order.canary, *order.waves)
     return tuple(tuple(patterns) for patterns in named if patterns)
 
@@ -280,14 +291,23 @@ def _waves(order: schema.Rollout | Order) -> Waves:
 _NO_LEASE = LeaseRules()
 
 
-def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) -> DesiredSecret:
+def _build_desired_secret(
+    name: str, secret: Secret, document: schema.Document, folder: Path
+) -> DesiredSecret:
     namespace = document.vault.namespace or ""
     kind, section = source_section_of(secret, kinds.KINDS)
     resolve_path, parts = partial(in_folder, folder), kind.parts(section, namespace)
-    content = _content(secret, secret, password_file=resolve_path(secret.password_file), **parts)
+    content = _build_content_settings(
+        secret, secret, password_file=resolve_path(secret.password_file), **parts
+    )
     if secret.files:
         files = tuple(
-            (key, _content(f, secret, field=f.field, password_file=resolve_path(f.password_file)))
+            (
+                key,
+                _build_content_settings(
+                    f, secret, field=f.field, password_file=resolve_path(f.password_file)
+                ),
+            )
             for key, f in secret.files.items()
         )
         content = replace(content, format=Format.FILES, files=files)
@@ -302,22 +322,24 @@ def _secret(name: str, secret: Secret, document: schema.Document, folder: Path) 
             )
             for service, files in secret.services.items()
         ),
-        lease=_lease(secret.lease, namespace) if secret.lease else _NO_LEASE,
-        max_age=_max_age(secret, document),
-        waves=_waves(secret.rollout) if secret.rollout else None,
+        lease=_build_lease_rules(secret.lease, namespace) if secret.lease else _NO_LEASE,
+        max_age=_effective_max_age(secret, document),
+        waves=_build_waves(secret.rollout) if secret.rollout else None,
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
-        aliases=tuple(_aliases(name, secret, document)),
+        aliases=tuple(_file_and_alias_pairs(name, secret, document)),
         stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
         adopt_names=tuple(secret.adopt_names),
-        file_stack_keys=tuple(_file_stack_keys(secret)),
-        file_adopt_names=tuple(_file_adopt_names(secret)),
+        file_stack_keys=tuple(_stack_keys_of_files(secret)),
+        file_adopt_names=tuple(_adopt_names_of_files(secret)),
         mistake=missing_field_error(kind, section, content),
-        rotates=_rotates(secret),
+        rotates=_rotates_setting_by_file(secret),
     )
 
 
-def _aliases(name: str, secret: Secret, document: schema.Document) -> Iterator[tuple[str, str]]:
-    inherited = _has_alias(document) if secret.alias is None else secret.alias
+def _file_and_alias_pairs(
+    name: str, secret: Secret, document: schema.Document
+) -> Iterator[tuple[str, str]]:
+    inherited = _is_alias_on_by_default(document) if secret.alias is None else secret.alias
     by_file = (
         {key: file.alias for key, file in secret.files.items()} if secret.files else {"": None}
     )
@@ -327,27 +349,27 @@ def _aliases(name: str, secret: Secret, document: schema.Document) -> Iterator[t
             yield file, name_of_file(name, file) if wanted is True else wanted
 
 
-def _has_alias(document: schema.Document) -> bool:
+def _is_alias_on_by_default(document: schema.Document) -> bool:
     return document.defaults is not None and document.defaults.alias
 
 
-def _file_stack_keys(secret: Secret) -> Iterator[tuple[str, str, str]]:
+def _stack_keys_of_files(secret: Secret) -> Iterator[tuple[str, str, str]]:
     for name, file in (secret.files or {}).items():
         for stack, keys in file.stack_keys.items():
             yield from ((name, stack, key) for key in keys)
 
 
-def _file_adopt_names(secret: Secret) -> Iterator[tuple[str, str]]:
+def _adopt_names_of_files(secret: Secret) -> Iterator[tuple[str, str]]:
     for name, file in (secret.files or {}).items():
         yield from ((name, former) for former in file.adopt_names)
 
 
-def _rotates(secret: Secret) -> tuple[tuple[str, bool], ...]:
+def _rotates_setting_by_file(secret: Secret) -> tuple[tuple[str, bool], ...]:
     files = secret.files or {}
     return tuple((name, file.rotates) for name, file in files.items() if file.rotates is not None)
 
 
-def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
+def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
     (kind,) = kinds.TREES
     trigger = (
         f"{configured.mount}/{configured.path}" if (configured := document.poll.trigger) else ""
@@ -359,17 +381,19 @@ def _tree(tree: Tree, document: schema.Document) -> DesiredTree:
     return DesiredTree(
         place=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
-        content=_content(tree, tree, field=tree.field),
+        content=_build_content_settings(tree, tree, field=tree.field),
         max_secrets=tree.max_secrets,
         include=tuple(tree.include),
         exclude=(*tree.exclude, *own_patterns),
         mirror_all=tree.mirror == "always",
-        max_age=_max_age(tree, document),
-        alias=_has_alias(document) if tree.alias is None else tree.alias,
+        max_age=_effective_max_age(tree, document),
+        alias=_is_alias_on_by_default(document) if tree.alias is None else tree.alias,
     )
 
 
-def _content(section: Secret | Tree | File, parent: Secret | Tree, **parts: Any) -> Content:
+def _build_content_settings(
+    section: Secret | Tree | File, parent: Secret | Tree, **parts: Any
+) -> Content:
     return Content(
         format=Format.TEMPLATE if section.template else Format(section.format or "raw"),
         template=section.template,
@@ -382,12 +406,12 @@ def _content(section: Secret | Tree | File, parent: Secret | Tree, **parts: Any)
     )
 
 
-def _max_age(section: Secret | Tree, document: schema.Document) -> float | None:
+def _effective_max_age(section: Secret | Tree, document: schema.Document) -> float | None:
     max_age = section.max_age or document.max_age
     return max_age if isinstance(max_age, float) else None
 
 
-def _lease(lease: Lease, namespace: str) -> LeaseRules:
+def _build_lease_rules(lease: Lease, namespace: str) -> LeaseRules:
     rotate_on = lease.rotate_on
     rotate_before = (
         LeaseRules().rotate_before if lease.rotate_before is None else lease.rotate_before
@@ -401,10 +425,10 @@ def _lease(lease: Lease, namespace: str) -> LeaseRules:
     )
 
 
-def _settings(document: schema.Document, folder: Path) -> Settings:
+def _build_settings(document: schema.Document, folder: Path) -> Settings:
     """Build the settings; relative paths are resolved against the configuration's folder."""
     vault, resolve_path = document.vault, partial(in_folder, folder)
-    audit = _audit(document.audit, resolve_path) if document.audit else None
+    audit = _build_audit_settings(document.audit, resolve_path) if document.audit else None
     policy = vault.policy or name_in_vault(document.instance)
     trigger = document.poll.trigger
     return Settings(
@@ -422,26 +446,30 @@ def _settings(document: schema.Document, folder: Path) -> Settings:
             max_connections=vault.max_connections,
             trigger=Trigger(trigger.mount, trigger.path) if trigger else None,
             ui_address=vault.ui_address or "",
-            custody=_custody(vault.custody, policy) if vault.custody else None,
+            custody=_build_custody_settings(vault.custody, policy) if vault.custody else None,
             transit=audit.transit if audit else None,
             policy=policy,
             status=StatusSettings(**dict(vault.status)) if vault.status else None,
             requests=RequestSettings(**dict(vault.requests)) if vault.requests else None,
         ),
-        docker=_docker(document.docker, resolve_path),
+        docker=_build_docker_settings(document.docker, resolve_path),
         poll_interval=document.poll.interval if isinstance(document.poll.interval, float) else None,
         poll_at_rest=document.poll.at_rest,
-        http=_http(document.http, resolve_path) if document.http else None,
+        http=_build_http_settings(document.http, resolve_path) if document.http else None,
         audit=audit,
-        notify=tuple(_receiver(notify, resolve_path) for notify in document.notify),
+        notify=tuple(
+            _build_notification_receiver(notify, resolve_path) for notify in document.notify
+        ),
     )
 
 
-def _custody(custody: schema.Custody, policy: str) -> Custody:
+def _build_custody_settings(custody: schema.Custody, policy: str) -> Custody:
     return Custody(custody.token_role or policy, custody.provisional_ttl)
 
 
-def _docker(docker: schema.Docker, resolve_path: Callable[[str | None], str]) -> DockerSettings:
+def _build_docker_settings(
+    docker: schema.Docker, resolve_path: Callable[[str | None], str]
+) -> DockerSettings:
     return DockerSettings(
         host=docker.host,
         plaintext=docker.plaintext,
@@ -451,12 +479,16 @@ def _docker(docker: schema.Docker, resolve_path: Callable[[str | None], str]) ->
     )
 
 
-def _audit(audit: schema.Audit, resolve_path: Callable[[str | None], str]) -> AuditSettings:
+def _build_audit_settings(
+    audit: schema.Audit, resolve_path: Callable[[str | None], str]
+) -> AuditSettings:
     transit = TransitKey(**dict(audit.transit)) if audit.transit else None
     return AuditSettings(resolve_path(audit.file), audit.on_failure == "hold", transit)
 
 
-def _http(http: schema.Http, resolve_path: Callable[[str | None], str]) -> HttpSettings:
+def _build_http_settings(
+    http: schema.Http, resolve_path: Callable[[str | None], str]
+) -> HttpSettings:
     host, port = listen_address(http.listen)
     return HttpSettings(
         host=host,
@@ -467,7 +499,9 @@ def _http(http: schema.Http, resolve_path: Callable[[str | None], str]) -> HttpS
     )
 
 
-def _receiver(notify: schema.Notify, resolve_path: Callable[[str], str]) -> Receiver:
+def _build_notification_receiver(
+    notify: schema.Notify, resolve_path: Callable[[str], str]
+) -> Receiver:
     return Receiver(
         url_file=resolve_path(notify.url_file),
         events=tuple(Topic(event) for event in notify.events) or tuple(Topic),

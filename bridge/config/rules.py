@@ -27,7 +27,7 @@ from bridge.model.versions.names import MAX_NAME, name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
-from bridge.sources.validation import ValidationErrors, as_mapping, template_key_errors
+from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
 
 _OWNER_KEYS = ("file", "uid", "gid", "mode")
 _CONTENT_KEYS = ("format", "template", "decode")
@@ -52,13 +52,13 @@ def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
     if not (as_mapping(source.data.get("secrets")) or source.data.get("trees")):
         warnings.append((("secrets",), "no secret is configured, so there is nothing to do"))
     warnings += [(key, "no file matches this pattern") for key in source.unmatched]
-    warnings += _differing_file_modes(source.data)
-    warnings += _http_exposure(source.data)
+    warnings += _differing_file_mode_warnings(source.data)
+    warnings += _exposed_http_port_warnings(source.data)
     return tuple(str(source.problem(key, message)) for key, message in warnings)
 
 
-def _differing_file_modes(data: dict[str, Any]) -> ValidationErrors:
-    for key, entries in _matches(data, ("secrets", "*", "services", "*")):
+def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
+    for key, entries in _find_keys_matching(data, ("secrets", "*", "services", "*")):
         if isinstance(entries, list) and _has_differing_owners(entries):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
@@ -77,7 +77,7 @@ def _has_differing_owners(entries: list[object]) -> bool:
     return False
 
 
-def _http_exposure(data: dict[str, Any]) -> ValidationErrors:
+def _exposed_http_port_warnings(data: dict[str, Any]) -> ValidationErrors:
     http = as_mapping(data.get("http"))
     try:
         host, _ = listen_address(str(http.get("listen", "")))
@@ -144,7 +144,7 @@ def _name_clashes(data: dict[str, Any]) -> ValidationErrors:
             yield ("secrets", name), message
 
 
-def _configured_kinds(secret: object) -> list[AnyKind]:
+def _source_kinds_of_secret(secret: object) -> list[AnyKind]:
     """Return the kinds of sources that a secret names; an empty section counts as absent."""
     return [kind for kind in kinds.KINDS if as_mapping(secret).get(kind.key) is not None]
 
@@ -154,20 +154,20 @@ def _source_count_errors(data: dict[str, Any]) -> ValidationErrors:
     # The message starts as in earlier releases, since scripts may match it.
     needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
     for name, secret in as_mapping(data.get("secrets")).items():
-        given = [kind.key for kind in _configured_kinds(secret)]
+        given = [kind.key for kind in _source_kinds_of_secret(secret)]
         if len(given) != 1:
             detail = f"found {' and '.join(given)}" if given else "none is given"
             yield ("secrets", name), f"{needed}; {detail}"
 
 
-def _kind_errors(data: dict[str, Any]) -> ValidationErrors:
+def _errors_from_source_kinds(data: dict[str, Any]) -> ValidationErrors:
     """Yield the errors that each kind finds within and between its secrets.
 
     A secret that names several kinds is checked by the first, since their errors would contradict.
     """
     by_kind: dict[str, dict[str, dict[str, Any]]] = {kind.key: {} for kind in kinds.KINDS}
     for name, secret in as_mapping(data.get("secrets")).items():
-        configured = _configured_kinds(secret)
+        configured = _source_kinds_of_secret(secret)
         if not configured:
             continue  # reported by ``_source_count_errors``
         kind = configured[0]
@@ -194,7 +194,7 @@ def _lease_errors(data: dict[str, Any]) -> ValidationErrors:
     leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
     supported_by = {"lease": leased, "precheck": "`database` and `static`"}
     for name, secret in as_mapping(data.get("secrets")).items():
-        given = _configured_kinds(secret)
+        given = _source_kinds_of_secret(secret)
         if not given or any(kind.noun.leased for kind in given):
             continue
         for key, supported in supported_by.items():
@@ -230,7 +230,7 @@ def _seconds_or_none(value: object) -> float | None:
         return None
 
 
-class _File(NamedTuple):
+class _ServiceFile(NamedTuple):
     """A file of a service. Files sort by their order in the configuration."""
 
     order: int
@@ -238,15 +238,15 @@ class _File(NamedTuple):
     target: str
 
 
-class _Files:
+class _ServiceFileIndex:
     """The files of one service, indexed by path and by each parent folder."""
 
     def __init__(self) -> None:
-        self._by_path: dict[str, _File] = {}
-        self._by_folder: dict[str, _File] = {}
+        self._by_path: dict[str, _ServiceFile] = {}
+        self._by_folder: dict[str, _ServiceFile] = {}
         self._count = 0
 
-    def first_clash(self, target: str) -> _File | None:
+    def first_clash(self, target: str) -> _ServiceFile | None:
         """Return the first file that is at a target's path, below it, or at a parent folder."""
         path = mount_path_of(target)
         clashes = [self._by_path.get(path), self._by_folder.get(path)]
@@ -254,7 +254,7 @@ class _Files:
         return min(filter(None, clashes), default=None)
 
     def add(self, secret: str, target: str) -> None:
-        file = _File(self._count, secret, target)
+        file = _ServiceFile(self._count, secret, target)
         self._count += 1
         path = mount_path_of(target)
         self._by_path.setdefault(path, file)
@@ -268,10 +268,10 @@ def _parent_folders(path: str) -> Iterator[str]:
 
 
 def _target_clashes(data: dict[str, Any]) -> ValidationErrors:
-    by_service: dict[str, _Files] = {}
+    by_service: dict[str, _ServiceFileIndex] = {}
     for name, secret in as_mapping(data.get("secrets")).items():
         for service, entries in as_mapping(as_mapping(secret).get("services")).items():
-            files = by_service.setdefault(service, _Files())
+            files = by_service.setdefault(service, _ServiceFileIndex())
             for subkey, target in _service_targets(name, secret, entries):
                 if other := files.first_clash(target):
                     key = ("secrets", name, "services", service, *subkey, "target")
@@ -306,7 +306,7 @@ def _docker_base_names(name: str, secret: object) -> list[str]:
     return [name_of_file(name, str(file)) for file in files]
 
 
-def _clash_message(name: str, service: str, target: str, other: _File) -> str:
+def _clash_message(name: str, service: str, target: str, other: _ServiceFile) -> str:
     if short_target(target) != short_target(other.target):
         problem = "a file cannot be a folder too"
         return f"`{other.secret}` has the target {other.target} in {service}, and {problem}"
@@ -320,7 +320,7 @@ def _trigger_errors(data: dict[str, Any]) -> ValidationErrors:
     if not all(trigger):
         return
     for pattern in (("secrets", "*", "kv"), ("secrets", "*", "lease", "rotate_on")):
-        for key, section in _matches(data, pattern):
+        for key, section in _find_keys_matching(data, pattern):
             if _mount_and_path(section) == trigger:
                 message = f"each write here would rotate `{key[1]}`: choose an unused path"
                 yield ("poll", "trigger"), message
@@ -332,7 +332,9 @@ def _mount_and_path(section: object) -> tuple[str, str]:
     return mount.strip("/"), path.strip("/")
 
 
-def _matches(data: object, pattern: tuple[str, ...], prefix: Key = ()) -> Iterator[tuple[Key, Any]]:
+def _find_keys_matching(
+    data: object, pattern: tuple[str, ...], prefix: Key = ()
+) -> Iterator[tuple[Key, Any]]:
     """Yield the keys that match a pattern, with their values. ``*`` matches any one name."""
     if not pattern:
         yield prefix, data
@@ -341,9 +343,9 @@ def _matches(data: object, pattern: tuple[str, ...], prefix: Key = ()) -> Iterat
     section = as_mapping(data)
     if first == "*":
         for name, value in section.items():
-            yield from _matches(value, rest, (*prefix, name))
+            yield from _find_keys_matching(value, rest, (*prefix, name))
     elif first in section:
-        yield from _matches(section[first], rest, (*prefix, first))
+        yield from _find_keys_matching(section[first], rest, (*prefix, first))
 
 
 def _as_list(value: object) -> list[Any]:
@@ -375,7 +377,7 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
     owners = {name.lower(): f"the secret `{name}`" for name in secrets}
     for name, secret in secrets.items():
         if files_in(secret):
-            yield from _misplaced_file_keys(name, secret)
+            yield from _misplaced_file_key_errors(name, secret)
         for file, section in files_in(secret).items():
             key = ("secrets", name, "files", file)
             for subkey, message in _file_content_errors(as_mapping(section)):
@@ -392,7 +394,7 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
             owners[stem.lower()] = f"the file `{file}` of `{name}`"
 
 
-def _misplaced_file_keys(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
+def _misplaced_file_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     message = "each of the `files` has its own: move this there"
     for key in _PER_FILE_KEYS:
         if key in secret:
@@ -444,7 +446,7 @@ def _former_name_clashes(data: Mapping[str, Any]) -> ValidationErrors:
     for name, secret in as_mapping(data.get("secrets")).items():
         owners |= {stem: stem for stem in _docker_base_names(name, secret)}
         owners |= dict.fromkeys(_adopt_names(secret), name)
-    for key, file in _matches(data, ("secrets", "*", "files", "*")):
+    for key, file in _find_keys_matching(data, ("secrets", "*", "files", "*")):
         _, secret_name, _, file_name = key
         stem = name_of_file(str(secret_name), str(file_name))
         for former in _adopt_names(file):
@@ -485,7 +487,7 @@ def _file_content_errors(file: Mapping[str, Any]) -> ValidationErrors:
     if choices.count(True) != 1:
         yield (), "exactly one of `field`, `template` and `format: json` or `dotenv` is needed"
     elif "template" in file:
-        for key, message in template_key_errors("", file):
+        for key, message in template_config_errors("", file):
             yield key[2:], message  # without ``secrets`` and the name
     elif takes_all_fields and "decode" in file:
         yield ("decode",), "it is for one `field`: leave this out"
@@ -520,7 +522,7 @@ _RULES = (
     probe_key_errors,
     _name_clashes,
     _source_count_errors,
-    _kind_errors,
+    _errors_from_source_kinds,
     file_errors,
     _alias_errors,
     _former_name_clashes,

@@ -30,13 +30,15 @@ def service_rules(
 ) -> tuple[ServiceRule, ...]:
     """Return the rules of a valid file: those below its secrets, then those for patterns."""
     by_name: dict[str, dict[str, Any]] = {}
-    for _, service, key, value in _listed_keys(data):
+    for _, service, key, value in _settings_of_listed_services(data):
         by_name.setdefault(service, {})[key] = value
-    listed = [_rule(service, ServiceKeys(**keys)) for service, keys in by_name.items()]
-    return (*listed, *(_rule(pattern, keys) for pattern, keys in by_pattern.items()))
+    listed = [
+        _build_service_rule(service, ServiceKeys(**keys)) for service, keys in by_name.items()
+    ]
+    return (*listed, *(_build_service_rule(pattern, keys) for pattern, keys in by_pattern.items()))
 
 
-def _rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
+def _build_service_rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
     kind = ServiceKind(keys.kind) if keys.kind else None
     if keys.on_finished_job is None:
         return ServiceRule(pattern, kind)
@@ -46,7 +48,7 @@ def _rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
 def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield the key and the error for each entry that describes a service unlike an earlier one."""
     first: dict[tuple[str, str], tuple[str, object]] = {}
-    for secret, service, key, value in _listed_keys(data):
+    for secret, service, key, value in _settings_of_listed_services(data):
         other_secret, other_value = first.setdefault((service, key), (secret, value))
         if value != other_value:
             message = (
@@ -56,7 +58,7 @@ def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[st
             yield ("secrets", secret, "services", service), message
 
 
-def _listed_keys(data: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
+def _settings_of_listed_services(data: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
     """Yield the secret, service, key and value wherever a listed service has one of the keys."""
     for secret, section in as_mapping(data.get("secrets")).items():
         for service, files in as_mapping(as_mapping(section).get("services")).items():

@@ -42,11 +42,11 @@ _MESSAGES = {
 def problems_from_pydantic(source: YamlDocument, error: ValidationError) -> Iterator[ConfigProblem]:
     """Yield a problem for each pydantic error, at its key in the file."""
     for detail in error.errors(include_url=False, include_input=False):
-        key = _file_key(source.data, detail["loc"])
-        yield source.problem(key, _message(key, detail["type"], detail))
+        key = _yaml_key_of_pydantic_location(source.data, detail["loc"])
+        yield source.problem(key, _message_for_pydantic_error(key, detail["type"], detail))
 
 
-def _file_key(data: Any, location: tuple[str | int, ...]) -> Key:
+def _yaml_key_of_pydantic_location(data: Any, location: tuple[str | int, ...]) -> Key:
     """Turn pydantic's location into the file's: union tags and ``[key]`` are not in the file."""
     key: list[str | int] = []
     for position, part in enumerate(location):
@@ -63,7 +63,7 @@ def _file_key(data: Any, location: tuple[str | int, ...]) -> Key:
     return tuple(key)
 
 
-def _message(key: Key, error_type: str, detail: Any) -> str:
+def _message_for_pydantic_error(key: Key, error_type: str, detail: Any) -> str:
     context = detail.get("ctx") or {}
     if error_type == "extra_forbidden":
         valid_keys = keys_at(key[:-1])

@@ -81,7 +81,7 @@ class YamlDocument:
     def problem(self, key: Key, message: str) -> ConfigProblem:
         """Return a problem with the file and line of a key."""
         source, source_key = self.origin(key)
-        if source_key and (invisible := _invisible_in(str(source_key[-1]))):
+        if source_key and (invisible := _describe_invisible_character(str(source_key[-1]))):
             message = f"the key has {invisible}; {message}"
         return ConfigProblem(source.file, source.line(source_key), dotted_key(source_key), message)
 
@@ -161,15 +161,15 @@ def _describe_syntax_error(error: yaml.YAMLError, text: str) -> tuple[int, str]:
     lines = text.split("\n", line)[:line] or [""]
     if re.match(r"[ -]*\t", lines[-1]) or repr("\t") in problem:
         return line, "not YAML: a tab stands where YAML takes spaces only"
-    return line, f"not YAML: {_without_quotes(problem)}{_likely_cause(lines)}"
+    return line, f"not YAML: {_without_quoted_file_text(problem)}{_syntax_error_hint(lines)}"
 
 
-def _likely_cause(lines: list[str]) -> str:
+def _syntax_error_hint(lines: list[str]) -> str:
     """Return a hint from the lines up to an error. The parser may notice it a few lines late."""
     if lines[-1].startswith("```"):
         return "; remove the ``` lines of Markdown"
     for offset, written in enumerate(reversed(lines[-5:])):
-        if invisible := _invisible_in(written.replace("\t", " ")):
+        if invisible := _describe_invisible_character(written.replace("\t", " ")):
             return f"; line {len(lines) - offset} has {invisible}"
     return f"; {BRACES_HINT}" if "{{" in lines[-1] else ""
 
@@ -178,7 +178,7 @@ _BLANK = re.compile("[\u034f\u115f\u1160\u2800\u3164\ufe00-\ufe0f\uffa0]")
 """Characters that count as printable and show nothing."""
 
 
-def _invisible_in(text: str) -> str:
+def _describe_invisible_character(text: str) -> str:
     """Name the first invisible character of a text; empty if it has none."""
     for letter in text:
         if not letter.isprintable() or _BLANK.match(letter):
@@ -187,7 +187,7 @@ def _invisible_in(text: str) -> str:
     return ""
 
 
-def _without_quotes(problem: str) -> str:
+def _without_quoted_file_text(problem: str) -> str:
     """Drop the text that PyYAML quotes from the file: it may be part of a credential."""
     if problem.startswith(("did not find expected", "could not find expected")):
         return problem  # quotes YAML's own punctuation

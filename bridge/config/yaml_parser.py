@@ -65,7 +65,7 @@ class Parser:
         data = None
         for event in self._events_until(yaml.StreamEndEvent):
             if isinstance(event, yaml.NodeEvent):
-                line, value = self._line, self._value(event, ())
+                line, value = self._line, self._parse_value(event, ())
                 if value is not None and data is not None:
                     raise YamlRefused(line, "a second YAML document begins here: remove the `---`")
                 data = data if value is None else value
@@ -76,27 +76,27 @@ class Parser:
             self._line = event.start_mark.line + 1
             yield event
 
-    def _value(self, event: Any, path: Key) -> Any:
+    def _parse_value(self, event: Any, path: Key) -> Any:
         event_type = type(event)
         if event_type is yaml.AliasEvent:
-            return self._alias(event.anchor, path)
+            return self._expand_yaml_alias(event.anchor, path)
         if event.anchor:
             self._anchors[event.anchor] = None
         if event_type is yaml.ScalarEvent:
-            self._count(event.value, path)
-            value = self._scalar(event)
+            self._count_against_size_limits(event.value, path)
+            value = self._parse_scalar(event)
         else:
-            self._count(None, path)
+            self._count_against_size_limits(None, path)
             value = (
-                self._mapping(path)
+                self._parse_mapping(path)
                 if event_type is yaml.MappingStartEvent
-                else self._sequence(path)
+                else self._parse_sequence(path)
             )
         if event.anchor:
             self._anchors[event.anchor] = value, path
         return value
 
-    def _count(self, value: object, path: Key) -> None:
+    def _count_against_size_limits(self, value: object, path: Key) -> None:
         self.values += 1
         self._characters += len(value) if isinstance(value, str | bytes) else 0
         if len(path) > MAX_DEPTH:
@@ -107,7 +107,7 @@ class Parser:
                 self._line, f"with its aliases expanded it exceeds the limit of {limit}"
             )
 
-    def _scalar(self, event: Any) -> Any:
+    def _parse_scalar(self, event: Any) -> Any:
         text: str = intern(event.value)  # mounts, fields and services repeat often
         if len(text) > _LONGEST_NUMBER:  # converting a long one takes quadratic time
             return text
@@ -125,24 +125,26 @@ class Parser:
             raise YamlRefused(self._line, message) from None
         return WrittenInt(value, text) if type(value) is int else value
 
-    def _sequence(self, path: Key) -> list[Any]:
+    def _parse_sequence(self, path: Key) -> list[Any]:
         events = enumerate(self._events_until(yaml.SequenceEndEvent))
-        return [self._item(event, (*path, position)) for position, event in events]
+        return [
+            self._parse_value_and_note_line(event, (*path, position)) for position, event in events
+        ]
 
-    def _item(self, event: Any, path: Key) -> Any:
+    def _parse_value_and_note_line(self, event: Any, path: Key) -> Any:
         if self._lines is not None:
             self._lines[path] = self._line
-        return self._value(event, path)
+        return self._parse_value(event, path)
 
-    def _mapping(self, path: Key) -> dict[str, Any]:
+    def _parse_mapping(self, path: Key) -> dict[str, Any]:
         own: dict[str, Any] = {}
         first_lines: dict[str, int] = {}
         merged: dict[str, tuple[Any, Key]] = {}
         for event in self._events_until(yaml.MappingEndEvent):
-            line, key = self._line, self._value(event, (*path, "?"))
+            line, key = self._line, self._parse_value(event, (*path, "?"))
             self.values -= 1  # a key is no value
             child_path = (*path, key if isinstance(key, str) else "?")
-            value = self._item(self._loader.get_event(), child_path)
+            value = self._parse_value_and_note_line(self._loader.get_event(), child_path)
             if not isinstance(key, str):
                 message = "a key that is not text; put it in quotes"
                 self.problems.append(
@@ -158,16 +160,16 @@ class Parser:
                 )
             first_lines.setdefault(key, line)
             if merges:
-                merged |= self._merge_entries(value, child_path)
+                merged |= self._entries_of_merge_key(value, child_path)
             else:
                 own[key] = value
         if not merged:
             return own
         for key in merged.keys() - own.keys():
-            self._copy_lines(*merged[key], (*path, key))
+            self._copy_line_numbers(*merged[key], (*path, key))
         return {key: value for key, (value, _) in merged.items()} | own
 
-    def _merge_entries(self, value: Any, path: Key) -> dict[str, tuple[Any, Key]]:
+    def _entries_of_merge_key(self, value: Any, path: Key) -> dict[str, tuple[Any, Key]]:
         """Return the entries of a merge key, each with its key path. In a list the first wins."""
         parts = [(path, value)]
         if isinstance(value, list):
@@ -176,7 +178,7 @@ class Parser:
             raise YamlRefused(self._line, "not YAML: `<<` takes a mapping or a list of mappings")
         return {k: (v, (*origin, k)) for origin, part in reversed(parts) for k, v in part.items()}
 
-    def _alias(self, name: str, path: Key) -> Any:
+    def _expand_yaml_alias(self, name: str, path: Key) -> Any:
         if name not in self._anchors:
             message = "not YAML: found undefined alias; put text that begins with `*` in quotes"
             raise YamlRefused(self._line, message)
@@ -185,24 +187,29 @@ class Parser:
             raise YamlRefused(self._line, "it contains itself")
         value, origin = anchored
         for key, child in _children(value):
-            self._copy_lines(child, (*origin, key), (*path, key))
-        return self._copy(value, path)
+            self._copy_line_numbers(child, (*origin, key), (*path, key))
+        return self._copy_anchored_value(value, path)
 
-    def _copy(self, value: Any, path: Key) -> Any:
-        self._count(value, path)
+    def _copy_anchored_value(self, value: Any, path: Key) -> Any:
+        self._count_against_size_limits(value, path)
         if isinstance(value, dict):
             self._characters += sum(map(len, value))
-            return {key: self._copy(child, (*path, key)) for key, child in value.items()}
+            return {
+                key: self._copy_anchored_value(child, (*path, key)) for key, child in value.items()
+            }
         if isinstance(value, list):
-            return [self._copy(child, (*path, position)) for position, child in enumerate(value)]
+            return [
+                self._copy_anchored_value(child, (*path, position))
+                for position, child in enumerate(value)
+            ]
         return value
 
-    def _copy_lines(self, value: Any, origin: Key, path: Key) -> None:
+    def _copy_line_numbers(self, value: Any, origin: Key, path: Key) -> None:
         """Give a copy the lines of its anchor, since an error in it must be corrected there."""
         if self._lines is not None and origin in self._lines:
             self._lines[path] = self._lines[origin]
             for key, child in _children(value):
-                self._copy_lines(child, (*origin, key), (*path, key))
+                self._copy_line_numbers(child, (*origin, key), (*path, key))
 
 
 def _children(value: Any) -> Iterator[tuple[str | int, Any]]:

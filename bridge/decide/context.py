@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from bridge.decide.hand_made import HandMadeSecret, find_hand_made
+from bridge.decide.hand_made import HandMadeSecret, find_hand_made_secrets
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, action_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 
@@ -54,7 +54,7 @@ class Context:
     mirrors = property(lambda self: self.own_versions)  # released name
 
     @property
-    def has_lost_state(self) -> bool:
+    def is_state_config_lost(self) -> bool:
         """Whether the state config is missing, although versions of this instance exist."""
         return self.swarm.has_lost_state(self.instance)
 
@@ -83,21 +83,23 @@ class Context:
     @cached_property
     def hand_made(self) -> tuple[HandMadeSecret, ...]:
         """The hand-made Docker secrets that may hold a former value of any secret."""
-        return tuple(find_hand_made(self.desired.secrets, self.unconfigured_versions, self.swarm))
+        return tuple(
+            find_hand_made_secrets(self.desired.secrets, self.unconfigured_versions, self.swarm)
+        )
 
     @cached_property
-    def _hand_made_by_source(self) -> Mapping[Source, tuple[HandMadeSecret, ...]]:
-        return grouped((source, each) for each in self.hand_made for source in each.sources)
+    def _hand_made_secrets_by_source(self) -> Mapping[Source, tuple[HandMadeSecret, ...]]:
+        return group_by_key((source, each) for each in self.hand_made for source in each.sources)
 
-    def hand_made_of(self, source: Source) -> tuple[HandMadeSecret, ...]:
+    def hand_made_secrets_of(self, source: Source) -> tuple[HandMadeSecret, ...]:
         """Return the hand-made Docker secrets that may hold a former value of a Vault path."""
-        by_source = self._hand_made_by_source
+        by_source = self._hand_made_secrets_by_source
         # Most swarms have no hand-made secrets, so avoid the cost of hashing the source.
         return by_source.get(source, ()) if by_source else ()
 
-    def has_hand_made(self, source: Source) -> bool:
+    def has_hand_made_secret(self, source: Source) -> bool:
         """Return whether a hand-made Docker secret may hold a former value of a path."""
-        return bool(self.hand_made_of(source))
+        return bool(self.hand_made_secrets_of(source))
 
     @property
     def swarm(self) -> SwarmView:
@@ -129,7 +131,7 @@ def backoffs_of(chain: Chain, context: Context) -> list[Backoff]:
     return [backoff for action in chain if (backoff := backoff_of(action, context))]
 
 
-def backoff_hold(name: str, service: str, backoff: Backoff) -> Hold:
+def hold_for_backoff(name: str, service: str, backoff: Backoff) -> Hold:
     """Return the hold that reports that a failed action waits for its next try.
 
     Args:
@@ -147,4 +149,4 @@ def backoff_hold(name: str, service: str, backoff: Backoff) -> Hold:
 
 
 # Former names, which are released.
-trying_again = backoff_hold
+trying_again = hold_for_backoff

@@ -20,10 +20,10 @@ from bridge.decide.credentials.generations import (
     with_credentials_to_issue,
 )
 from bridge.decide.decision import Decision, merge_decisions
-from bridge.decide.inputs.resolve import Resolved, ensure_resolved
+from bridge.decide.inputs.resolve import ResolvedConfiguration, ensure_resolved
 from bridge.decide.rollout.step import RolloutDecision, plan_rollouts
 from bridge.decide.rollout.upkeep import plan_labels_and_pruning
-from bridge.decide.status.hand_made import report_hand_made
+from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.status.summary import assemble_plan
 from bridge.decide.versions.choose import VersionDecision, choose_versions, find_targets
 from bridge.decide.versions.operators import plan_operator_requests
@@ -46,13 +46,15 @@ class PlanWithSteps:
     decision: Decision
 
 
-def decide(desired: Desired | Resolved, world: World, memory: Memory, now: float) -> Plan:
+def decide(
+    desired: Desired | ResolvedConfiguration, world: World, memory: Memory, now: float
+) -> Plan:
     """Return the plan of one cycle; the same arguments always give the same plan."""
     return decide_with_steps(desired, world, memory, now).plan
 
 
 def decide_with_steps(
-    desired: Desired | Resolved, world: World, memory: Memory, now: float
+    desired: Desired | ResolvedConfiguration, world: World, memory: Memory, now: float
 ) -> PlanWithSteps:
     """Return the same plan as ``decide``, together with the result of each step."""
     # 0. Expand trees and service labels into a plain list of secrets.
@@ -87,7 +89,7 @@ def decide_with_steps(
     decided = merge_decisions((aliases, stale, *steps, Decision(holds=context.unmet)))
     deadlines = credential_deadlines(generations, decided, context)
     decided += plan_expiry_alarms(deadlines, decided, context)
-    decided += report_hand_made(context.hand_made, context.instance, context.swarm)
+    decided += report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
     return PlanWithSteps(
         plan=assemble_plan(
             decided,

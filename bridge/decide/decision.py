@@ -29,7 +29,7 @@ class Decision:
     ending: bool = False
     wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
 
-    def for_secret(self, secret: str) -> Decision:
+    def with_wakeups_assigned_to(self, secret: str) -> Decision:
         """Return the decision with a note that all its wakeup times belong to ``secret``.
 
         When such a time comes, only that secret's cached result expires.
@@ -61,7 +61,7 @@ def merge_decisions(decisions: Iterable[Decision]) -> Decision:
     )
 
 
-def independent_chains(*actions: Action | None) -> tuple[Chain, ...]:
+def each_action_in_own_chain(*actions: Action | None) -> tuple[Chain, ...]:
     """Wrap each action in a sequence of its own, so that its failure stops no other action.
 
     A failed action aborts the rest of its sequence, or *chain*. Arguments that are None are
@@ -72,4 +72,4 @@ def independent_chains(*actions: Action | None) -> tuple[Chain, ...]:
 
 # Former names, which are released.
 total = merge_decisions
-one_by_one = independent_chains
+one_by_one = each_action_in_own_chain

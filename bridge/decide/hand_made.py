@@ -43,7 +43,7 @@ class HandMadeSecret:
     sources: frozenset[Source]
 
 
-def find_hand_made(
+def find_hand_made_secrets(
     secrets: Sequence[DesiredSecret],
     unmapped: Mapping[str, Sequence[SecretVersion]],
     swarm: SwarmView,
@@ -55,7 +55,7 @@ def find_hand_made(
     """
     in_use = hand_made_in_use(secrets, swarm)
     for entry in secrets:
-        under_alias = swarm.hand_made_under_alias(entry) if entry.aliases else ()
+        under_alias = swarm.hand_made_secrets_with_alias_name(entry) if entry.aliases else ()
         if not under_alias and entry.name not in in_use:
             continue
         by_id = {each.id: each for each in (*in_use.get(entry.name, ()), *under_alias)}
@@ -69,22 +69,22 @@ def find_hand_made(
         if swarm.pending_request(RequestCommand.FORGET, name):
             continue
         sources = frozenset(version.identity.source for version in versions)
-        for docker_secret in _hand_made_of_removed_entry(versions, swarm):
+        for docker_secret in _hand_made_secrets_of_removed_entry(versions, swarm):
             yield HandMadeSecret(
                 secret=name, entry=None, docker_secret=docker_secret, sources=sources
             )
 
 
-def _hand_made_of_removed_entry(
+def _hand_made_secrets_of_removed_entry(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
-        names.update(_usual_names(version), hand_made_names_in(version))
-    return swarm.hand_made_named(sorted(names))
+        names.update(_default_docker_names(version), hand_made_names_in(version))
+    return swarm.hand_made_secrets_named(sorted(names))
 
 
-def _usual_names(version: SecretVersion) -> list[str]:
+def _default_docker_names(version: SecretVersion) -> list[str]:
     return [version.secret, *(name_of_file(version.secret, file) for file in version.files)]
 
 
@@ -99,7 +99,7 @@ def record_hand_made_names(
     if not (versions and hand_made):
         return
     newest = versions[0]
-    usual = _usual_names(newest)
+    usual = _default_docker_names(newest)
     names = set()
     for each in hand_made:
         docker_name = each.docker_secret.name

@@ -39,7 +39,7 @@ def json_text(data: object, indent: int | None = None) -> str:
 
 def csv_text(rows: Iterable[Iterable[str]]) -> str:
     """Return CSV. A cell that a spreadsheet would take for a formula gets an apostrophe first."""
-    return "".join(_csv_line(map(_defuse_formula, row)) for row in rows)
+    return "".join(_csv_line(map(_escape_spreadsheet_formula, row)) for row in rows)
 
 
 def _csv_line(cells: Iterable[str]) -> str:
@@ -48,7 +48,7 @@ def _csv_line(cells: Iterable[str]) -> str:
     return out.getvalue().removesuffix("\r\n") + "\n"
 
 
-def _defuse_formula(cell: str) -> str:
+def _escape_spreadsheet_formula(cell: str) -> str:
     return f"'{cell}" if cell.startswith(("=", "+", "-", "@", "\t", "\r")) else cell
 
 

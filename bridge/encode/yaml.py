@@ -26,13 +26,13 @@ class Dumper(yaml.SafeDumper):
         return '"' if super().choose_scalar_style() else ""
 
 
-def _string(dumper: Dumper, text: str) -> yaml.ScalarNode:
+def _represent_string(dumper: Dumper, text: str) -> yaml.ScalarNode:
     quoted = _AMBIGUOUS.fullmatch(text) or not text.isprintable()
     return dumper.represent_scalar("tag:yaml.org,2002:str", str(text), '"' if quoted else None)
 
 
-Dumper.add_representer(str, _string)
-Dumper.add_multi_representer(str, _string)
+Dumper.add_representer(str, _represent_string)
+Dumper.add_multi_representer(str, _represent_string)
 
 
 def dump(data: object, *, dumper: type[Dumper] = Dumper, flow: bool = False) -> str:

@@ -77,14 +77,14 @@ class AppendOnlyFile:
             lines = _last_lines(Path(self.path))
         if lines:
             self._ends_mid_line = bool(lines[-1])
-        return _records(lines) or self._rotated_tail()
+        return _parse_records_newest_first(lines) or self._tail_of_newest_rotated_file()
 
-    def _rotated_tail(self) -> list[dict[str, Any]]:
+    def _tail_of_newest_rotated_file(self) -> list[dict[str, Any]]:
         self.has_unreadable_rotation = False
         tails: list[list[dict[str, Any]]] = []
         for file in self._rotated_files():
             try:
-                records = _records(_last_lines(file))
+                records = _parse_records_newest_first(_last_lines(file))
             except OSError:
                 if tails:
                     break
@@ -94,7 +94,7 @@ class AppendOnlyFile:
                 tails.append(records)
             if len(tails) > 1:  # compression may have made the one before the newest younger
                 break
-        return max(tails, key=lambda tail: _position(tail[0]), default=[])
+        return max(tails, key=lambda tail: _record_sort_key(tail[0]), default=[])
 
     def _rotated_files(self) -> list[Path]:
         """Return the other files whose names begin with that of the file, the newest first."""
@@ -106,7 +106,7 @@ class AppendOnlyFile:
         return []
 
 
-def _position(record: dict[str, Any]) -> tuple[str, int]:
+def _record_sort_key(record: dict[str, Any]) -> tuple[str, int]:
     """Return a key that orders records, even if a new chain has begun between them."""
     seq = record["seq"]
     return str(record.get("at")), seq if isinstance(seq, int) else 0
@@ -126,7 +126,7 @@ def _last_lines(file: Path) -> list[bytes]:
         return end.split(b"\n")
 
 
-def _records(lines: list[bytes]) -> list[dict[str, Any]]:
+def _parse_records_newest_first(lines: list[bytes]) -> list[dict[str, Any]]:
     records = []
     for line in reversed(lines):
         with suppress(ValueError):

@@ -19,14 +19,21 @@ from typing import Protocol
 
 from bridge.errors import BridgeError
 from bridge.evidence.append_only import AppendOnlyFile
-from bridge.evidence.chain import SIGNATURE_ACT, Record, canonical, hash_of, head_after, next_record
+from bridge.evidence.chain import (
+    SIGNATURE_ACT,
+    Record,
+    canonical_json,
+    chain_head_after,
+    hash_of,
+    next_record,
+)
 from bridge.evidence.drift import DriftRecorder
-from bridge.evidence.forks import STATE_LOST, spans_cycles, time_of
-from bridge.evidence.invalidation import stuck_leases
+from bridge.evidence.forks import STATE_LOST, spans_several_cycles, time_of
+from bridge.evidence.invalidation import leases_failing_revocation
 from bridge.evidence.records import (
-    Author,
+    RecordAuthor,
     RecordBody,
-    failed_revocation,
+    failed_revocation_record,
     new_request_records,
     records_of_outcome,
 )
@@ -102,7 +109,7 @@ class Auditor:
     def __init__(
         self,
         settings: AuditSettings | None,
-        author: Author,
+        author: RecordAuthor,
         *,
         write_head: Callable[[dict[str, str]], object],
         signer: Signer | None,
@@ -166,10 +173,12 @@ class Auditor:
             return plan
         if has_writes_besides_renewals(plan):
             self._record_leadership()
-        self._record_stuck_leases(plan, world)
+        self._record_failed_revocations(plan, world)
         self._held = bool(self.blocking_reason)
         return (
-            plan_while_unwritable(plan, self.blocking_reason, self._clock()) if self._held else plan
+            plan_while_evidence_is_unwritable(plan, self.blocking_reason, self._clock())
+            if self._held
+            else plan
         )
 
     begin = begin_cycle  # released name
@@ -180,9 +189,9 @@ class Auditor:
         if self._settings is None:
             return
         if self._head is None:
-            self._resume(world.swarm)
+            self._resume_chain(world.swarm)
         self._flush()
-        for body in self._bodies_since(former, world):
+        for body in self._request_and_drift_records(former, world):
             self._record(body)
         if self._is_tail_lost:
             # even if idle: the head that this cycle stores would hide the loss
@@ -201,7 +210,7 @@ class Auditor:
     def finish_cycle(self) -> None:
         """Finish a cycle: sign the chain if that is due, and write a changed head to the swarm."""
         if self._settings is None:
-            self._lift_hold()
+            self._lift_unwritable_evidence_hold()
         if self._head is None or self._world is None:
             return
         self._sign()
@@ -223,7 +232,7 @@ class Auditor:
 
     end = finish_cycle  # released name
 
-    def _lift_hold(self) -> None:
+    def _lift_unwritable_evidence_hold(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
         head = self._world.swarm.audit if self._world else None
         if head is not None and (head.trouble or head.lost):
@@ -234,20 +243,24 @@ class Auditor:
 
     # --- the chain -------------------------------------------------------------------------------
 
-    def _bodies_since(self, former: World | None, world: World) -> Iterator[RecordBody]:
+    def _request_and_drift_records(
+        self, former: World | None, world: World
+    ) -> Iterator[RecordBody]:
         since = self._head.at if self._head else ""
         before = former.swarm if former else None
         yield from new_request_records(self._author, before, world.swarm, self._clock(), since)
         yield from self._drift.changes_by_others(before, world.swarm, since)
 
-    def _record_stuck_leases(self, plan: Plan, world: World) -> None:
+    def _record_failed_revocations(self, plan: Plan, world: World) -> None:
         self._stuck_ids.intersection_update(world.swarm.version_by_id)
-        for version, message in stuck_leases(plan, world, self._clock()):
+        for version, message in leases_failing_revocation(plan, world, self._clock()):
             if version.id not in self._stuck_ids:
                 self._stuck_ids.add(version.id)
-                self._record(failed_revocation(self._author, version, message, self._clock()))
+                self._record(
+                    failed_revocation_record(self._author, version, message, self._clock())
+                )
 
-    def _resume(self, swarm: SwarmView) -> None:
+    def _resume_chain(self, swarm: SwarmView) -> None:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""
         self._written = swarm.audit
         swarm_head = swarm.audit or AuditHead()
@@ -262,12 +275,14 @@ class Auditor:
         self._head = replace(own_head, trouble="", holds=False, lost=False)
         if self._file:
             tail = self._file.tail()
-            self._is_tail_lost |= _is_outdated(swarm_head, tail, self._author.instance)
+            self._is_tail_lost |= _is_swarm_head_outdated(swarm_head, tail, self._author.instance)
             if tail or not self._file.has_unreadable_rotation:
-                self._compare_with_file(tail, self._head, waited=bool(swarm_head.trouble))
+                self._reconcile_head_with_file(tail, self._head, waited=bool(swarm_head.trouble))
         self._unwritten.head = self._head
 
-    def _compare_with_file(self, tail: Sequence[Record], head: AuditHead, *, waited: bool) -> None:
+    def _reconcile_head_with_file(
+        self, tail: Sequence[Record], head: AuditHead, *, waited: bool
+    ) -> None:
         """Continue from the file's last record if that is ahead of a head; report a gap.
 
         Args:
@@ -279,7 +294,7 @@ class Auditor:
         ours = head.bridge == self._author.bridge
         if not tail:
             if head.seq and ours:
-                self._log_gap(0, waited=waited)
+                self._log_missing_records(0, waited=waited)
             return
         last = tail[0]
         try:
@@ -288,13 +303,15 @@ class Auditor:
         except (KeyError, ValueError, TypeError):
             return
         if intact and self._is_tail_lost and time_of(last) >= parse_seconds(head.at):
-            self._head = head_after(last, replace(head, signed=0))  # the latest record that it has
-        elif intact and seq > head.seq and not _ends_on_branch(tail, head):
-            self._head = head_after(last, head)  # the bridge was killed before writing the head
+            # the latest record that it has
+            self._head = chain_head_after(last, replace(head, signed=0))
+        elif intact and seq > head.seq and not _ends_on_abandoned_branch(tail, head):
+            # the bridge was killed before writing the head
+            self._head = chain_head_after(last, head)
         elif seq < head.seq and ours:
-            self._log_gap(seq, waited=waited)
+            self._log_missing_records(seq, waited=waited)
 
-    def _log_gap(self, seq: int, *, waited: bool) -> None:
+    def _log_missing_records(self, seq: int, *, waited: bool) -> None:
         assert self._head  # noqa: S101 - it was just resumed
         cause = "its end was cut, or it is an old copy"
         if not seq:
@@ -318,12 +335,12 @@ class Auditor:
         self._record_leadership()
         assert self._head  # noqa: S101 - it is known before anything is recorded
         record = next_record(body, self._head)
-        self._head = self._unwritten.head = head_after(record, self._head)
+        self._head = self._unwritten.head = chain_head_after(record, self._head)
         if self._unsigned_since is None:
             self._unsigned_since = self._clock()
         self._log.info(Event.AUDIT, record=record)
         if self._file:
-            self._unwritten.lines.append(canonical(record))
+            self._unwritten.lines.append(canonical_json(record))
             self._flush()
 
     def _flush(self) -> None:
@@ -389,7 +406,7 @@ class Auditor:
         self._unsigned_since = None
 
 
-def _is_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool:
+def _is_swarm_head_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool:
     """Return whether a file shows that the swarm once had a later head, as before a restore.
 
     Args:
@@ -409,10 +426,10 @@ def _is_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool
     # If the file does not reach back to the head, it may only have been rotated since.
     if skips_numbers and (len(later) < len(tail) or later[-1].get("act") == Event.LEADS):
         return True
-    return spans_cycles(reversed(later))
+    return spans_several_cycles(reversed(later))
 
 
-def _ends_on_branch(tail: Sequence[Record], head: AuditHead) -> bool:
+def _ends_on_abandoned_branch(tail: Sequence[Record], head: AuditHead) -> bool:
     """Return whether a file ends on a dead branch, from which no other bridge continued.
 
     The bridge that wrote them was killed before it wrote their head, and another one has led since.
@@ -430,7 +447,7 @@ def _ends_on_branch(tail: Sequence[Record], head: AuditHead) -> bool:
     return time_of(tail[0]) < parse_seconds(head.at)
 
 
-def plan_while_unwritable(plan: Plan, message: str, now: float) -> Plan:
+def plan_while_evidence_is_unwritable(plan: Plan, message: str, now: float) -> Plan:
     """Reduce a plan to the chains that keep leases alive, for while no record can be written."""
     renewals = tuple(chain for chain in plan.chains if only_keeps_credentials_valid(chain))
     hold = Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=message)
@@ -450,4 +467,4 @@ def plan_while_unwritable(plan: Plan, message: str, now: float) -> Plan:
 
 # Former names, which are released.
 Unwritten = PendingEvidence
-held_back = plan_while_unwritable
+held_back = plan_while_evidence_is_unwritable

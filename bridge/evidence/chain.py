@@ -17,9 +17,9 @@ import rfc8785
 from bridge.errors import BridgeError, Exit
 from bridge.evidence.forks import (
     LocatedRecord,
-    LostTail,
+    PossiblyIncompletePeriod,
+    find_possibly_incomplete_periods,
     in_written_order,
-    lost_tails,
     split_chain_and_branches,
 )
 from bridge.model.stored.audit_head import FIRST_PREVIOUS_HASH, AuditHead
@@ -30,7 +30,7 @@ SIGNATURE_ACT = "signed"
 """The ``act`` of a record that holds a signature of the previous record's hash."""
 
 
-def canonical(record: Record) -> bytes:
+def canonical_json(record: Record) -> bytes:
     """Return a record in its canonical form.
 
     Raises:
@@ -40,9 +40,9 @@ def canonical(record: Record) -> bytes:
 
 
 def hash_of(record: Record) -> str:
-    """Return the hash of a record's content. Raises ``ValueError`` as ``canonical`` does."""
+    """Return the hash of a record's content. Raises ``ValueError`` as ``canonical_json`` does."""
     content = {key: value for key, value in record.items() if key != "hash"}
-    return hashlib.sha256(canonical(content)).hexdigest()
+    return hashlib.sha256(canonical_json(content)).hexdigest()
 
 
 def next_record(body: Record, head: AuditHead) -> dict[str, Any]:
@@ -50,23 +50,26 @@ def next_record(body: Record, head: AuditHead) -> dict[str, Any]:
 
     Characters that are not valid Unicode, which an operator's terminal may send, become ``?``.
     """
-    record = {**_as_unicode(body), "seq": head.seq + 1, "previous": head.hash}
+    record = {**_replace_invalid_unicode(body), "seq": head.seq + 1, "previous": head.hash}
     return {**record, "hash": hash_of(record)}
 
 
-def _as_unicode(value: Any) -> Any:
+def _replace_invalid_unicode(value: Any) -> Any:
     match value:
         case str():
             return value.encode("utf-8", "replace").decode()
         case Mapping():
-            return {_as_unicode(key): _as_unicode(item) for key, item in value.items()}
+            return {
+                _replace_invalid_unicode(key): _replace_invalid_unicode(item)
+                for key, item in value.items()
+            }
         case list():
-            return [_as_unicode(item) for item in value]
+            return [_replace_invalid_unicode(item) for item in value]
         case _:
             return value
 
 
-def head_after(record: Record, head: AuditHead) -> AuditHead:
+def chain_head_after(record: Record, head: AuditHead) -> AuditHead:
     """Return the head of a chain that ends with a record."""
     signed = int(record["seq"]) if record.get("act") == SIGNATURE_ACT else head.signed
     return replace(
@@ -91,7 +94,7 @@ class UnreadableLine(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class EvidenceLine:
     """A line that should be a record.
 
     Attributes:
@@ -141,10 +144,10 @@ class ChainVerdict:
     notes: tuple[str, ...] = ()
     signed: int = 0
     unverified: tuple[str, ...] = ()
-    losses: tuple[LostTail, ...] = ()
+    losses: tuple[PossiblyIncompletePeriod, ...] = ()
 
     @property
-    def lacks_a_check(self) -> bool:
+    def has_skipped_checks(self) -> bool:
         """Whether anything is unverified for another cause than a lost end."""
         return not {loss.message for loss in self.losses}.issuperset(self.unverified)
 
@@ -159,7 +162,7 @@ class ChainVerdict:
 
 
 @dataclass(slots=True)
-class _Findings:
+class _VerificationFindings:
     faults: list[ChainFault] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     unverified: list[str] = field(default_factory=list)
@@ -169,11 +172,11 @@ class _Findings:
     def is_intact(self, record: Record) -> bool:
         return id(record) not in self.changed
 
-    def fault(self, location: str, message: str) -> None:
+    def add_fault(self, location: str, message: str) -> None:
         self.faults.append(ChainFault(location, message))
 
 
-class Unverifiable(BridgeError):
+class UnverifiableSignature(BridgeError):
     """A signature can be found neither valid nor invalid."""
 
     exit_code = Exit.UNREACHABLE
@@ -182,12 +185,12 @@ class Unverifiable(BridgeError):
 SignatureCheck = Callable[[str, str], str]
 """Takes a hash and its signature; returns why the signature is invalid, or an empty string.
 
-It may raise ``Unverifiable``.
+It may raise ``UnverifiableSignature``.
 """
 
 
 def verify(
-    lines: Iterable[Line],
+    lines: Iterable[EvidenceLine],
     head: AuditHead | None = None,
     *,
     partial: bool = False,
@@ -212,26 +215,26 @@ def verify(
         check: Verifies a signature; None to verify none.
         key: The transit key that ``check`` uses, as ``MOUNT/KEY``; None if that is not known.
     """
-    findings = _Findings()
+    findings = _VerificationFindings()
     lines = list(lines)
     located = _sorted_records(lines, findings)
     _report_unreadable_lines(lines, located[-1][1]["seq"] if located else 0, head, findings)
     chain, branches = split_chain_and_branches(located, head, findings.is_intact, partial=partial)
     before: Record | None = None
     for location, record in chain:
-        _check_link(location, record, before, findings, partial=partial)
+        _check_link_to_previous(location, record, before, findings, partial=partial)
         before = record
     _check_branches(branches, check, key, findings)
-    losses, killed = lost_tails(chain, branches, head)
+    losses, killed = find_possibly_incomplete_periods(chain, branches, head)
     for location, record in killed:
         findings.notes.append(
             f"{location}: record {record['seq']} is beside the chain: the bridge on"
             f" {record.get('bridge', '?')} wrote it, and the next leader did not know of it, as"
             " after a crash; nothing vouches for it"
         )
-    _check_head(chain, head, findings)
+    _check_end_against_swarm_head(chain, head, findings)
     if not located and not findings.faults:
-        findings.fault("the input", "it has no record, so nothing was verified")
+        findings.add_fault("the input", "it has no record, so nothing was verified")
     signed = _check_signatures(chain, check, key, findings)
     return ChainVerdict(
         records=in_written_order(located),
@@ -243,7 +246,9 @@ def verify(
     )
 
 
-def _sorted_records(lines: Iterable[Line], findings: _Findings) -> list[tuple[str, Record]]:
+def _sorted_records(
+    lines: Iterable[EvidenceLine], findings: _VerificationFindings
+) -> list[tuple[str, Record]]:
     """Return the records by number, each once."""
     located: list[tuple[str, Record]] = []
     hashes = set[str]()
@@ -252,7 +257,7 @@ def _sorted_records(lines: Iterable[Line], findings: _Findings) -> list[tuple[st
         if record is None:
             continue
         if not _is_number(record.get("seq")):
-            findings.fault(line.place, "a record was changed: it has no number")
+            findings.add_fault(line.place, "a record was changed: it has no number")
             continue
         record_hash = str(record.get("hash"))
         if not is_intact(record):
@@ -265,19 +270,22 @@ def _sorted_records(lines: Iterable[Line], findings: _Findings) -> list[tuple[st
 
 
 def _report_unreadable_lines(
-    lines: Iterable[Line], last: int, head: AuditHead | None, findings: _Findings
+    lines: Iterable[EvidenceLine],
+    last: int,
+    head: AuditHead | None,
+    findings: _VerificationFindings,
 ) -> None:
     """Report the lines that are not records, given the number of the last record."""
     end_is_known = head is not None and head.seq > 0
     for line in (line for line in lines if line.record is None):
         if line.unread == UnreadableLine.UNKNOWN:
-            findings.fault(
+            findings.add_fault(
                 line.place,
                 "not understood, so not verified: give the audit file or the JSON log as the bridge"
                 " wrote it, or extract one record per line with `jq -c`",
             )
         elif line.unread == UnreadableLine.DAMAGED and line.after >= last and not end_is_known:
-            findings.fault(
+            findings.add_fault(
                 line.place, "not understood, and no record follows: the end may be damaged"
             )
         else:
@@ -303,7 +311,7 @@ def _check_branches(
     branches: Sequence[LocatedRecord],
     check: SignatureCheck | None,
     key: str | None,
-    findings: _Findings,
+    findings: _VerificationFindings,
 ) -> None:
     """Check the hashes and signatures beside the chain.
 
@@ -311,18 +319,23 @@ def _check_branches(
     """
     for location, record in branches:
         if not findings.is_intact(record):
-            findings.fault(location, _CHANGED.format(record["seq"]))
+            findings.add_fault(location, _CHANGED.format(record["seq"]))
     if check:
         _check_signatures(branches, check, key, findings)
 
 
-def _check_link(
-    location: str, record: Record, before: Record | None, findings: _Findings, *, partial: bool
+def _check_link_to_previous(
+    location: str,
+    record: Record,
+    before: Record | None,
+    findings: _VerificationFindings,
+    *,
+    partial: bool,
 ) -> None:
     """Check a record's hash, and its link to the record before it."""
     seq = record["seq"]
     if not findings.is_intact(record):
-        findings.fault(location, _CHANGED.format(seq))
+        findings.add_fault(location, _CHANGED.format(seq))
         return
     last = before["seq"] if before else 0
     if before is None and partial:
@@ -330,51 +343,57 @@ def _check_link(
             findings.notes.append(f"the records before {seq} were not given")
         return
     if seq == last:
-        findings.fault(
+        findings.add_fault(
             location,
             f"record {seq} is there twice with different content: one was inserted, or two bridges"
             " led at a time",
         )
     elif seq > last + 1:
         hint = "" if before else ": name the files before this one, too, or use `--partial`"
-        findings.fault(location, f"{_range(last + 1, seq - 1)} missing before this line{hint}")
+        findings.add_fault(
+            location, f"{_record_range_text(last + 1, seq - 1)} missing before this line{hint}"
+        )
     elif record.get("previous") != (before.get("hash") if before else FIRST_PREVIOUS_HASH):
         predecessor = f"record {last}" if before else "the start of a chain"
-        findings.fault(
+        findings.add_fault(
             location, f"record {seq} does not follow {predecessor}: one of the two was exchanged"
         )
 
 
-def _range(first: int, last: int) -> str:
+def _record_range_text(first: int, last: int) -> str:
     return f"record {first} is" if first == last else f"records {first} to {last} are"
 
 
-def _check_head(
-    located: Sequence[tuple[str, Record]], head: AuditHead | None, findings: _Findings
+def _check_end_against_swarm_head(
+    located: Sequence[tuple[str, Record]], head: AuditHead | None, findings: _VerificationFindings
 ) -> None:
     """Compare the end of the chain with the head in the swarm."""
     if head is None or not head.seq:
         return
     if not located:
-        findings.fault("the end", f"{_range(1, head.seq)} missing: the swarm knows of {head.seq}")
+        findings.add_fault(
+            "the end", f"{_record_range_text(1, head.seq)} missing: the swarm knows of {head.seq}"
+        )
         return
     location, last = located[-1]
     if last["seq"] < head.seq:
-        missing = _range(last["seq"] + 1, head.seq)
+        missing = _record_range_text(last["seq"] + 1, head.seq)
         cause = (
             "the end was cut, the file is an old copy, or they are in the file of the bridge on"
             f" {head.bridge or 'another host'}"
         )
         if head.trouble:
             cause = f"the log has them, and the file does not yet: {head.trouble}"
-        findings.fault(location, f"{missing} missing after this line: {cause}")
+        findings.add_fault(location, f"{missing} missing after this line: {cause}")
         return
     at_head = [(where, record) for where, record in located if record["seq"] == head.seq]
     if all(record.get("hash") != head.hash for _, record in at_head):
         where = at_head[0][0] if at_head else location
-        findings.fault(where, f"record {head.seq} is not the one that the swarm names")
+        findings.add_fault(where, f"record {head.seq} is not the one that the swarm names")
     elif last["seq"] > head.seq:
-        newer = _range(head.seq + 1, last["seq"]).removesuffix(" is").removesuffix(" are")
+        newer = (
+            _record_range_text(head.seq + 1, last["seq"]).removesuffix(" is").removesuffix(" are")
+        )
         findings.notes.append(f"{newer}: newer than what the swarm knows of")
 
 
@@ -382,7 +401,7 @@ def _check_signatures(
     located: Sequence[tuple[str, Record]],
     check: SignatureCheck | None,
     key: str | None,
-    findings: _Findings,
+    findings: _VerificationFindings,
 ) -> int:
     """Verify the signatures; return the number of the last record that one covers."""
     signatures = [
@@ -397,11 +416,11 @@ def _check_signatures(
     for location, record in signatures:
         try:
             problem = _signature_problem(record, check, key)
-        except Unverifiable as error:
+        except UnverifiableSignature as error:
             unverifiable.setdefault(str(error), []).append(record["seq"])
             continue
         if problem:
-            findings.fault(
+            findings.add_fault(
                 location, f"the signature of record {record['seq']} is not valid: {problem}"
             )
         else:
@@ -417,7 +436,7 @@ def _check_signatures(
 def _signature_problem(record: Record, check: SignatureCheck, key: str | None) -> str:
     problem = check(str(record.get("previous")), str(record.get("signature", "")))
     if problem and key is not None and record.get("key", key) != key:
-        raise Unverifiable(
+        raise UnverifiableSignature(
             f"the key was {record['key']}, and `audit.transit` now names {key}",
             hint="give the public keys of both with `--public-key`",
         )
@@ -425,6 +444,9 @@ def _signature_problem(record: Record, check: SignatureCheck, key: str | None) -
 
 
 # Former names, which are released.
+canonical = canonical_json
+head_after = chain_head_after
+Line = EvidenceLine
 parted = split_chain_and_branches
 linked = next_record
 Unread = UnreadableLine

@@ -14,7 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from bridge.evidence.records import Author, RecordBody, task_counts_by_node
+from bridge.evidence.records import RecordAuthor, RecordBody, task_counts_by_node
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.rollout import ROLLED_BACK
@@ -33,7 +33,7 @@ _VersionsBySecret = Mapping[str, SecretVersion]
 
 
 @dataclass(frozen=True, slots=True)
-class _Move:
+class _ServiceVersionChange:
     """A service's change from one version of a secret to another; None stands for no version."""
 
     secret: str
@@ -49,7 +49,7 @@ class DriftRecorder:
         clock: Seconds since the epoch.
     """
 
-    def __init__(self, author: Author, clock: Callable[[], float]) -> None:
+    def __init__(self, author: RecordAuthor, clock: Callable[[], float]) -> None:
         self._author = author
         self._clock = clock
         self._own_rolls: dict[str, dict[str, str]] = {}
@@ -93,22 +93,24 @@ class DriftRecorder:
         yield from self._convergence_records(view)
         last = parse_seconds_or_none(since)
         if former:
-            for move in _moves_between(former, view, self._author.instance, self._own_rolls):
-                if not self._is_late_rollout(move):
-                    yield self._body(move, view, former.as_of, away=False)
+            for move in _version_changes_between(
+                former, view, self._author.instance, self._own_rolls
+            ):
+                if not self._is_own_unacknowledged_update(move):
+                    yield self._drift_record(move, view, former.as_of, away=False)
         elif last is not None:
-            for move in _moves_while_away(view, self._author.instance, last):
-                if self._is_late_rollout(move):
+            for move in _version_changes_while_leaderless(view, self._author.instance, last):
+                if self._is_own_unacknowledged_update(move):
                     continue
                 if (move.service.update_started or move.service.written) > last:
-                    yield self._body(move, view, last, away=True)
+                    yield self._drift_record(move, view, last, away=True)
                 elif move.to:  # it began before that record, and converged later
                     self._moving[move.service.id, move.secret] = move.to.id
         self._forget_settled_updates(view)
 
     look = changes_by_others  # released name
 
-    def _is_late_rollout(self, move: _Move) -> bool:
+    def _is_own_unacknowledged_update(self, move: _ServiceVersionChange) -> bool:
         """Return whether a move is a bridge's update whose answer was lost."""
         if move.to is None or not move.to.is_rolling_to(move.service.id):
             return False
@@ -122,7 +124,9 @@ class DriftRecorder:
             if service is None or is_removed or version_id in service.secret_ids:
                 del self._may_have_sent[service_id, version_id]
 
-    def _body(self, move: _Move, view: SwarmView, unseen_since: float, *, away: bool) -> RecordBody:
+    def _drift_record(
+        self, move: _ServiceVersionChange, view: SwarmView, unseen_since: float, *, away: bool
+    ) -> RecordBody:
         service, to, left = move.service, move.to, move.left
         versions = view.versions_of(self._author.instance, move.secret)
         in_use = (m for m in versions if m.id in view.services_by_secret or m == left)
@@ -135,7 +139,7 @@ class DriftRecorder:
             str(Event.MOVED_BY_OTHERS),
             outcome="done",
             reason=str(Reason.DRIFTED),
-            message=_describe(move, view, away=away)
+            message=_describe_version_change(move, view, away=away)
             + ("; no service has it now" if unused else ""),
             secret=move.secret,
             service=service.name,
@@ -145,11 +149,11 @@ class DriftRecorder:
             docker_secret=to.docker_name if to else "",
             asked_by=BY_OTHERS,
             unused=unused,
-            began=self._update_began(move, unseen_since),
+            began=self._update_start_time(move, unseen_since),
             tasks=task_counts_by_node(service.name, versions, view) if to else None,
         )
 
-    def _update_began(self, move: _Move, unseen_since: float) -> str | None:
+    def _update_start_time(self, move: _ServiceVersionChange, unseen_since: float) -> str | None:
         """Return when Swarm began a move: a long cycle delays its record, but not the overlap."""
         started = move.service.update_started
         return timestamp(started) if move.to and unseen_since < started < self._clock() else None
@@ -179,9 +183,9 @@ class DriftRecorder:
                 )
 
 
-def _moves_between(
+def _version_changes_between(
     former: SwarmView, view: SwarmView, instance: str, own_rolls: dict[str, dict[str, str]]
-) -> Iterator[_Move]:
+) -> Iterator[_ServiceVersionChange]:
     """Yield the moves between two views, except for the rollouts that the engine confirmed.
 
     Args:
@@ -197,20 +201,26 @@ def _moves_between(
         rolled_to = own_rolls.pop(service.id, {})
         if before and not rolled_to and before.secret_ids == service.secret_ids:
             continue
-        had = dict(_versions_held(before, former, instance)) if before else {}
+        had = dict(_versions_in_service_spec(before, former, instance)) if before else {}
         for secret, to_id in rolled_to.items():
             had.pop(secret, None)
             had |= {secret: view.version_by_id[to_id]} if to_id in view.version_by_id else {}
-        yield from _changes(service, had, _versions_held(service, view, instance))
+        yield from _version_changes_of_service(
+            service, had, _versions_in_service_spec(service, view, instance)
+        )
     if any(unread.kind == "service" for unread in view.unread):
         return  # it is not known which services exist
     for removed_id in former.service_by_id.keys() - view.service_by_id.keys() - view.unclear:
         service = former.service_by_id[removed_id]
         own_rolls.pop(removed_id, None)
-        yield from _changes(service, _versions_held(service, former, instance), {})
+        yield from _version_changes_of_service(
+            service, _versions_in_service_spec(service, former, instance), {}
+        )
 
 
-def _moves_while_away(view: SwarmView, instance: str, since: float) -> Iterator[_Move]:
+def _version_changes_while_leaderless(
+    view: SwarmView, instance: str, since: float
+) -> Iterator[_ServiceVersionChange]:
     """Yield how services written after ``since`` differ from a bridge's last rollouts to them."""
     written = {service.id: service for service in view.services if service.written > since}
     own_rolls: defaultdict[str, dict[str, SecretVersion]] = defaultdict(dict)
@@ -224,18 +234,24 @@ def _moves_while_away(view: SwarmView, instance: str, since: float) -> Iterator[
     for _, service_id, version in sorted(rollouts, key=lambda rollout: -rollout[0]):
         own_rolls[service_id].setdefault(version.secret, version)
     for service in written.values():
-        yield from _changes(service, own_rolls[service.id], _versions_held(service, view, instance))
+        yield from _version_changes_of_service(
+            service, own_rolls[service.id], _versions_in_service_spec(service, view, instance)
+        )
 
 
-def _changes(service: Service, had: _VersionsBySecret, has: _VersionsBySecret) -> Iterator[_Move]:
+def _version_changes_of_service(
+    service: Service, had: _VersionsBySecret, has: _VersionsBySecret
+) -> Iterator[_ServiceVersionChange]:
     for secret in sorted(had.keys() | has.keys()):
         left, to = had.get(secret), has.get(secret)
         if left == to or (left and to and left.id == to.id):
             continue
-        yield _Move(secret, service, left, to)
+        yield _ServiceVersionChange(secret, service, left, to)
 
 
-def _versions_held(service: Service, view: SwarmView, instance: str) -> _VersionsBySecret:
+def _versions_in_service_spec(
+    service: Service, view: SwarmView, instance: str
+) -> _VersionsBySecret:
     versions = (view.version_by_id.get(secret_id) for secret_id in service.secret_ids)
     return {
         version.secret: version for version in versions if version and version.instance == instance
@@ -258,7 +274,7 @@ def _is_unused(versions: Iterable[SecretVersion], view: SwarmView) -> bool | Non
     return not (unsure or any(m.id in view.services_by_secret for m in versions)) or None
 
 
-def _describe(move: _Move, view: SwarmView, *, away: bool) -> str:
+def _describe_version_change(move: _ServiceVersionChange, view: SwarmView, *, away: bool) -> str:
     """Describe a move, including its cause if the service shows it."""
     name, left, to = move.service.name, move.left, move.to
     exists = move.service.id in view.service_by_id

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from bridge.evidence.chain import Record
-from bridge.evidence.overlap import in_use_after, overlaps_from_records
-from bridge.evidence.reader import record_time, task_rows
-from bridge.evidence.validity import Validities, Validity, is_failed_revocation
+from bridge.evidence.overlap import overlaps_from_records, versions_in_use_after
+from bridge.evidence.reader import record_time, task_counts_in
+from bridge.evidence.validity import ValidityByVersion, VersionValidity, is_failed_revocation
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.source import HAND_MADE_VERSION
@@ -75,7 +75,7 @@ class RecordedRotation:
     unchanged: bool = False
     is_first_version: bool = False
     issued: bool = False
-    unrevoked: list[Validity] = field(default_factory=list)
+    unrevoked: list[VersionValidity] = field(default_factory=list)
     docker_names: list[str] = field(default_factory=list)
 
     @property
@@ -100,13 +100,13 @@ class RecordedRotation:
         """Add a record that belongs to this rotation."""
         act = record.get("act")
         service = str(record.get("service", ""))
-        asked_by = _asked_by(record)
+        asked_by = _requester_of(record)
         self.asked_by = self.asked_by or asked_by
-        self._add_origin(record, at)
+        self._add_creation_details(record, at)
         self._add_docker_name(record)
-        self._add_content(record)
+        self._add_content_date(record)
         if is_failed_revocation(record):
-            return  # it is no failure of this version's rollout; see ``Validity``
+            return  # it is no failure of this version's rollout; see ``VersionValidity``
         if record.get("outcome") in {"failed", "refused", "unknown"}:
             self.failures.append((at, service, str(record.get("message", ""))))
         elif act in _FAILURE_EVENTS and asked_by.get("kind") == "operator":
@@ -118,7 +118,7 @@ class RecordedRotation:
 
     take = add_record  # released name
 
-    def _add_origin(self, record: Record, at: float) -> None:
+    def _add_creation_details(self, record: Record, at: float) -> None:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
             self.created = parse_seconds_or_none(str(record.get("created", "")))
@@ -137,7 +137,7 @@ class RecordedRotation:
         if name and record.get("outcome") == "done" and name not in self.docker_names:
             self.docker_names.append(name)
 
-    def _add_content(self, record: Record) -> None:
+    def _add_content_date(self, record: Record) -> None:
         created = parse_seconds_or_none(str(record.get("content_created", "")))
         if created is None:
             return
@@ -170,7 +170,9 @@ class RecordedRotation:
     @property
     def is_complete(self) -> bool:
         """Whether it is good everywhere, and no credential before it outlives its revocation."""
-        return self.good is not None and not any(v.outlives_revocation for v in self.unrevoked)
+        return self.good is not None and not any(
+            v.may_work_despite_revocation for v in self.unrevoked
+        )
 
     @property
     def failed(self) -> bool:
@@ -242,7 +244,7 @@ class SecretHistory:
     in_use: frozenset[int] = frozenset()
     unused: float | None = None
     forgotten: float | None = None
-    unrevoked: tuple[Validity, ...] = ()
+    unrevoked: tuple[VersionValidity, ...] = ()
 
     def age_of_replaced_content(self, number: int) -> float | None:
         """Return how old the content in use had become when the next one was good everywhere.
@@ -282,19 +284,19 @@ class SecretHistory:
 
     def _last_rotation(self, version: int, before: int) -> RecordedRotation | None:
         """Return a version's last rotation before an index; a recreated path repeats numbers."""
-        positions = self._positions.get(version, ())
+        positions = self._rotation_indexes_by_version.get(version, ())
         count = bisect_left(positions, before)
         return self.rotations[positions[count - 1]] if count else None
 
     def overlaps_of(self, number: int) -> tuple[Overlap, ...]:
         """Return when two versions were in use for a rotation, its rollback, and a retry."""
-        return self._windows.get(self.rotations[number].name, ())
+        return self._overlaps_by_rotation.get(self.rotations[number].name, ())
 
     both_valid = overlaps_of  # released name
 
     def first_good_after_failure(self, number: int, since: float) -> RecordedRotation | None:
         """Return the first rotation that was good after a failure: that one, or a later one."""
-        good = self._good
+        good = self._good_rotations_by_time
         later = (good[n] for n in range(bisect_left(good, (since,)), len(good)))
         return next((self.rotations[position] for _, position in later if position >= number), None)
 
@@ -302,7 +304,7 @@ class SecretHistory:
 
     def next_convergence(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service next converged after a failure, and on which version."""
-        arrivals = self._arrivals.get(service, ())
+        arrivals = self._convergences_by_service.get(service, ())
         first = bisect_left(arrivals, since, key=lambda arrival: arrival[0])
         return arrivals[first] if first < len(arrivals) else None
 
@@ -311,32 +313,34 @@ class SecretHistory:
     # Indexes, because a report calls each method above once for each rotation.
 
     @cached_property
-    def _positions(self) -> dict[int, tuple[int, ...]]:
-        return grouped((r.version, position) for position, r in enumerate(self.rotations))
+    def _rotation_indexes_by_version(self) -> dict[int, tuple[int, ...]]:
+        return group_by_key((r.version, position) for position, r in enumerate(self.rotations))
 
     @cached_property
-    def _windows(self) -> dict[str, tuple[Overlap, ...]]:
-        return grouped((window.rotation, window) for window in self.windows)
+    def _overlaps_by_rotation(self) -> dict[str, tuple[Overlap, ...]]:
+        return group_by_key((window.rotation, window) for window in self.windows)
 
     @cached_property
-    def _good(self) -> list[tuple[float, int]]:
+    def _good_rotations_by_time(self) -> list[tuple[float, int]]:
         return sorted((r.good, n) for n, r in enumerate(self.rotations) if r.good and r.start)
 
     @cached_property
-    def _arrivals(self) -> dict[str, tuple[tuple[float, int], ...]]:
+    def _convergences_by_service(self) -> dict[str, tuple[tuple[float, int], ...]]:
         by_time = sorted(self.arrivals, key=lambda arrival: arrival[0])
-        return grouped((service, (at, version)) for at, service, version in by_time)
+        return group_by_key((service, (at, version)) for at, service, version in by_time)
 
 
 def histories_of(records: Iterable[Record]) -> tuple[SecretHistory, ...]:
     """Return the rotations in these records, by secret; an empty name is for all secrets."""
-    by_secret = grouped((record["secret"], record) for record in records if _is_usable(record))
+    by_secret = group_by_key(
+        (record["secret"], record) for record in records if _is_usable_record(record)
+    )
     return tuple(
         _history(secret, secret_records) for secret, secret_records in sorted(by_secret.items())
     )
 
 
-def _is_usable(record: Record) -> bool:
+def _is_usable_record(record: Record) -> bool:
     """Return whether a record is about a secret. A changed one may have fields of any type."""
     keys = ("act", "outcome", "service", "version")
     plain = not any(isinstance(record.get(key), list | dict) for key in keys)
@@ -350,13 +354,13 @@ def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
     moves: list[tuple[float, str]] = []
     newest_by_number: dict[int, RecordedRotation] = {}  # a recreated path repeats numbers
     for record in records:
-        _mark_versions_of_services(record, newest_by_number)
+        _mark_versions_that_reached_services(record, newest_by_number)
         at, name, version = (
             record_time(record) or 0.0,
             record.get("rotation"),
             record.get("version"),
         )
-        command = _command(record)
+        command = _operator_command_in(record)
         if command:
             commands.setdefault(json.dumps(command, sort_keys=True), (at, command))
         if record.get("act") in _BY_OTHERS:
@@ -373,10 +377,10 @@ def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
             rotations[name] = RecordedRotation(name=name, secret=secret, version=number)
             newest_by_number[number] = rotations[name]
         rotations[name].add_record(record, at)
-    validities = Validities(records)
+    validities = ValidityByVersion(records)
     windows = overlaps_from_records(records, validities)
-    _mark_first(tuple(rotations.values()), records)
-    _add_unrevoked(rotations, windows, validities)
+    _mark_first_versions(tuple(rotations.values()), records)
+    _attach_unrevoked_credentials(rotations, windows, validities)
     return SecretHistory(
         secret=secret,
         rotations=tuple(rotations.values()),
@@ -387,16 +391,18 @@ def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
         commands=tuple(commands.values()),
         arrivals=tuple(arrivals),
         moves=tuple(moves),
-        in_use=in_use_after(records),
+        in_use=versions_in_use_after(records),
     )
 
 
-def _mark_versions_of_services(record: Record, by_number: Mapping[int, RecordedRotation]) -> None:
+def _mark_versions_that_reached_services(
+    record: Record, by_number: Mapping[int, RecordedRotation]
+) -> None:
     """Mark the versions that a record shows on a service.
 
     A deploy may have no record. The next rollout then names the version that it replaces.
     """
-    numbers = [row.get("version") for row in task_rows(record)]
+    numbers = [row.get("version") for row in task_counts_in(record)]
     if record.get("act") in (Event.ROLLING, Event.MOVED_BY_OTHERS):
         numbers.append(record.get("former"))
     if record.get("act") == Event.MOVED_BY_OTHERS:
@@ -406,14 +412,14 @@ def _mark_versions_of_services(record: Record, by_number: Mapping[int, RecordedR
             by_number[number].reached_service = True
 
 
-def _mark_first(rotations: Sequence[RecordedRotation], records: Iterable[Record]) -> None:
+def _mark_first_versions(rotations: Sequence[RecordedRotation], records: Iterable[Record]) -> None:
     """Mark the versions with which the bridge began: at first, and after each `forget`."""
     by_name = {rotation.name: rotation for rotation in rotations}
-    has_version = _has_version_from_before(rotations)
+    has_version = _has_version_older_than_records(rotations)
     created = set[str]()
     for record in records:
         rotation = by_name.get(str(record.get("rotation")))
-        if _is_forget(record):
+        if _is_forget_command_record(record):
             has_version = False
         elif rotation and record.get("act") in _CREATIONS and rotation.name not in created:
             created.add(rotation.name)
@@ -422,7 +428,7 @@ def _mark_first(rotations: Sequence[RecordedRotation], records: Iterable[Record]
             has_version = has_version or record.get("outcome") == "done" or not rotation.failed
 
 
-def _has_version_from_before(rotations: Sequence[RecordedRotation]) -> bool:
+def _has_version_older_than_records(rotations: Sequence[RecordedRotation]) -> bool:
     """Return whether a version was adopted, or is older than the records.
 
     A later one may lack the record of its creation too, if a crash has lost that.
@@ -435,11 +441,13 @@ def _has_version_from_before(rotations: Sequence[RecordedRotation]) -> bool:
     return False
 
 
-def _add_unrevoked(
-    rotations: Mapping[str, RecordedRotation], windows: Iterable[Overlap], validities: Validities
+def _attach_unrevoked_credentials(
+    rotations: Mapping[str, RecordedRotation],
+    windows: Iterable[Overlap],
+    validities: ValidityByVersion,
 ) -> None:
     """Give each rotation the credentials that it replaces, and that were not revoked in order."""
-    left = grouped((window.rotation, number) for window in windows for number in window.left)
+    left = group_by_key((window.rotation, number) for window in windows for number in window.left)
     for name, rotation in rotations.items():
         replaced = {*rotation.formers, *left.get(name, ())} - {rotation.version}
         if not replaced and rotation.issued:
@@ -450,14 +458,14 @@ def _add_unrevoked(
         rotation.unrevoked = list(filter(_is_unrevoked, formers))
 
 
-def _is_unrevoked(validity: Validity) -> bool:
-    return bool(validity.failures) or validity.outlives_revocation
+def _is_unrevoked(validity: VersionValidity) -> bool:
+    return bool(validity.failures) or validity.may_work_despite_revocation
 
 
-def _is_forget(record: Record) -> bool:
+def _is_forget_command_record(record: Record) -> bool:
     return (
         record.get("act") == Event.WISH_DONE
-        and _asked_by(record).get("command") == RequestCommand.FORGET
+        and _requester_of(record).get("command") == RequestCommand.FORGET
     )
 
 
@@ -476,24 +484,24 @@ def _forgotten_since(records: Iterable[Record]) -> float | None:
     """Return since when the bridge keeps no version of a secret; None if it may have some."""
     since: float | None = None
     for record in records:
-        if _is_forget(record):
+        if _is_forget_command_record(record):
             since = record_time(record)
         elif record.get("act") in _CREATIONS:
             since = None
     return since
 
 
-def _asked_by(record: Record) -> Mapping[str, object]:
+def _requester_of(record: Record) -> Mapping[str, object]:
     asked_by = record.get("asked_by")
     return asked_by if isinstance(asked_by, Mapping) else {}
 
 
-def _command(record: Record) -> Mapping[str, object]:
+def _operator_command_in(record: Record) -> Mapping[str, object]:
     """Return an operator's command that a record shows; empty if it shows none.
 
     A manual rollback of one service is recorded only through the mark that results from it.
     """
-    act, asked_by, service = record.get("act"), _asked_by(record), record.get("service")
+    act, asked_by, service = record.get("act"), _requester_of(record), record.get("service")
     if act == Event.SET_ASIDE and service and asked_by.get("kind") == "operator":
         return {**asked_by, "command": f"{asked_by.get('command', '')} {service}"}
     return asked_by if act == Event.ASKED else {}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from bridge.decide.credentials.orphaned_users import revocation_miss_of
+from bridge.decide.credentials.orphaned_users import why_user_survives_revocation
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -21,7 +21,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
 
 
-def validity_fields(
+def credential_validity_fields(
     action: Action, versions: Iterable[SecretVersion], world: World
 ) -> dict[str, object]:
     """Return the fields on validity for the record of an action that was carried out.
@@ -30,26 +30,31 @@ def validity_fields(
         versions: Those of the secret that the record is about.
     """
     if isinstance(action, MintGeneration | RollService):
-        invalid = sorted(v.identity.version for v in versions if _is_invalid(v, action, world))
+        invalid = sorted(
+            v.identity.version for v in versions if _is_credential_known_invalid(v, action, world)
+        )
         # Without the field, a reader takes this reason for the end of the previous generation.
         return {"invalid": invalid} if invalid or action.reason == Reason.LEASE_VANISHED else {}
     if isinstance(action, TendGeneration) and action.step == CredentialStep.RELEASE:
         version = world.swarm.version_by_id.get(action.secret_id)
-        if version and _user_may_outlive_lease(version, world):
+        if version and _database_user_may_outlive_lease(version, world):
             return {"unconfirmed": True}
     if isinstance(action, Annotate) and action.reason == Reason.CREDENTIAL_ENDED:
         version = world.swarm.version_by_id.get(action.secret_id)
         if version and (
-            _user_may_outlive_lease(version, world) or _is_written_off_unconfirmed(version, world)
+            _database_user_may_outlive_lease(version, world)
+            or _may_be_valid_despite_end_label(version, world)
         ):
             return {"unconfirmed": True}
     return {}
 
 
-def _is_invalid(version: SecretVersion, action: MintGeneration | RollService, world: World) -> bool:
+def _is_credential_known_invalid(
+    version: SecretVersion, action: MintGeneration | RollService, world: World
+) -> bool:
     """Return whether a credential that is not marked as ended is known not to work."""
     leased = version.leased
-    if leased is None or leased.ended or _user_may_outlive_lease(version, world):
+    if leased is None or leased.ended or _database_user_may_outlive_lease(version, world):
         return False
     own_role = version.identity.source, leased.role
     if (
@@ -65,14 +70,15 @@ def _is_invalid(version: SecretVersion, action: MintGeneration | RollService, wo
     return lookup is not None and isinstance(lookup.lease, Gone)
 
 
-def _user_may_outlive_lease(version: SecretVersion, world: World) -> bool:
+def _database_user_may_outlive_lease(version: SecretVersion, world: World) -> bool:
     """Return whether the end of a lease says nothing of its database user."""
     return bool(
-        (version.leased and version.leased.user_left) or revocation_miss_of(version, world.vault)
+        (version.leased and version.leased.user_left)
+        or why_user_survives_revocation(version, world.vault)
     )
 
 
-def _is_written_off_unconfirmed(version: SecretVersion, world: World) -> bool:
+def _may_be_valid_despite_end_label(version: SecretVersion, world: World) -> bool:
     """Return whether a credential is marked as ended although it may be valid.
 
     That is one which another secret has taken over, or a lease that is not the bridge's.
@@ -91,7 +97,9 @@ def _is_written_off_unconfirmed(version: SecretVersion, world: World) -> bool:
     return has_lease or swarm.is_credential_shared(version.id)
 
 
-def stuck_leases(plan: Plan, world: World, now: float) -> Iterator[tuple[SecretVersion, str]]:
+def leases_failing_revocation(
+    plan: Plan, world: World, now: float
+) -> Iterator[tuple[SecretVersion, str]]:
     """Yield each version whose lease Vault fails to revoke, with the message.
 
     No action fails then: Vault has accepted the request, and tries by itself.
@@ -103,5 +111,5 @@ def stuck_leases(plan: Plan, world: World, now: float) -> Iterator[tuple[SecretV
         lookup = world.vault.generations.get(version.id)
         lease = lookup.lease if lookup else None
         is_stuck = isinstance(lease, Life) and (lease.failed or lease.ends <= now)
-        if is_stuck or _user_may_outlive_lease(version, world):
+        if is_stuck or _database_user_may_outlive_lease(version, world):
             yield version, hold.message

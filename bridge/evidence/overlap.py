@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.evidence.chain import Record
-from bridge.evidence.reader import record_time, task_rows
-from bridge.evidence.validity import Validities
+from bridge.evidence.reader import record_time, task_counts_in
+from bridge.evidence.validity import ValidityByVersion
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import LiveVersions, Overlap, overlaps
@@ -24,28 +24,32 @@ _OUT_OF_USE = frozenset((Event.UNUSED, Event.PRUNED))
 
 
 def overlaps_from_records(
-    records: Sequence[Record], validities: Validities | None = None
+    records: Sequence[Record], validities: ValidityByVersion | None = None
 ) -> tuple[Overlap, ...]:
     """Return the periods in which services had several versions, from the records of one secret.
 
     For a leased credential, a period is open until the former one was seen to be invalid, or until
     services have it again.
     """
-    validities = validities or Validities(records)
-    done = [(at, record) for record in _effective_records(records) if (at := record_time(record))]
-    steps = list(_steps(done, validities))
+    validities = validities or ValidityByVersion(records)
+    done = [
+        (at, record) for record in _records_that_took_effect(records) if (at := record_time(record))
+    ]
+    steps = list(_live_versions_over_time(done, validities))
     returns = _times_entering_use(steps)
-    return tuple(_extended_until_invalid(window, validities, returns) for window in overlaps(steps))
+    return tuple(
+        _extend_overlap_until_invalid(window, validities, returns) for window in overlaps(steps)
+    )
 
 
-def in_use_after(records: Iterable[Record]) -> frozenset[int]:
+def versions_in_use_after(records: Iterable[Record]) -> frozenset[int]:
     """Return the versions that services have after the last record of one secret."""
     done = [(0.0, record) for record in records if record.get("outcome") == "done"]
-    last = deque(_in_use(done), maxlen=1)
+    last = deque(_versions_in_use_per_record(done), maxlen=1)
     return last[0][2] if last else frozenset()
 
 
-def _effective_records(records: Sequence[Record]) -> list[Record]:
+def _records_that_took_effect(records: Sequence[Record]) -> list[Record]:
     """Return the records of what was done, and of updates that took effect without an answer."""
     kept: list[Record] = []
     arrivals = set[tuple[str, str]]()
@@ -61,7 +65,7 @@ def _effective_records(records: Sequence[Record]) -> list[Record]:
     return kept[::-1]
 
 
-def _in_use(
+def _versions_in_use_per_record(
     done: Sequence[tuple[float, Record]],
 ) -> Iterator[tuple[float, Record, frozenset[int]]]:
     """Yield each record with its time, and with the versions that services have after it."""
@@ -72,11 +76,11 @@ def _in_use(
         if record.get("act") in _MOVES:
             held |= first.pop(str(record.get("rotation")), {})
         _apply_record(held, record)
-        _track_moves_by_others(moved_to, record)
+        _track_external_version_changes(moved_to, record)
         yield at, record, frozenset(moved_to.values()).union(*held.values())
 
 
-def _track_moves_by_others(moved_to: dict[str, int], record: Record) -> None:
+def _track_external_version_changes(moved_to: dict[str, int], record: Record) -> None:
     """Track the version to which others have moved each service, even before a task has it."""
     act, service, version = record.get("act"), str(record.get("service")), record.get("version")
     if act == Event.MOVED_BY_OTHERS or act in _MOVES:
@@ -92,9 +96,11 @@ def _track_moves_by_others(moved_to: dict[str, int], record: Record) -> None:
             del moved_to[name]
 
 
-def _steps(done: Sequence[tuple[float, Record]], validities: Validities) -> Iterator[LiveVersions]:
+def _live_versions_over_time(
+    done: Sequence[tuple[float, Record]], validities: ValidityByVersion
+) -> Iterator[LiveVersions]:
     before = frozenset[int]()
-    for at, record, used in _in_use(done):
+    for at, record, used in _versions_in_use_per_record(done):
         # A credential may end while services still have it.
         ends = ((number, validities.validity_at(number, at).invalid_at) for number in used | before)
         invalid = {number for number, ended in ends if ended is not None and ended <= at}
@@ -150,7 +156,7 @@ def _apply_record(held: dict[str, set[int]], record: Record) -> None:
 
 def _task_versions(record: Record, service: str | None = None) -> set[int]:
     """Return the versions in a record's task rows, or in those of one service."""
-    rows = (row for row in task_rows(record) if service in (None, row.get("service")))
+    rows = (row for row in task_counts_in(record) if service in (None, row.get("service")))
     versions = (row.get("version") for row in rows)
     return {version for version in versions if isinstance(version, int)}
 
@@ -166,8 +172,8 @@ def _times_entering_use(steps: Iterable[LiveVersions]) -> dict[int, list[float]]
     return times
 
 
-def _extended_until_invalid(
-    window: Overlap, validities: Validities, returns: Mapping[int, list[float]]
+def _extend_overlap_until_invalid(
+    window: Overlap, validities: ValidityByVersion, returns: Mapping[int, list[float]]
 ) -> Overlap:
     """Extend a period until each credential that services left has ended, or is in use again."""
     if window.end is None:
@@ -190,4 +196,5 @@ def _extended_until_invalid(
 
 
 # Former names, which are released.
+in_use_after = versions_in_use_after
 windows_of = overlaps_from_records

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from bridge.errors import BridgeError, Exit
-from bridge.evidence.chain import Unverifiable
+from bridge.evidence.chain import UnverifiableSignature
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
@@ -35,22 +35,22 @@ def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str],
     Raises:
         BadPublicKey: There is no key.
     """
-    keys, versions = _keys(content, name), _versions(content)
+    keys, versions = _parse_public_keys(content, name), _key_versions(content)
 
     def check(text: str, signature: str) -> str:
         try:
             raw = base64.b64decode(signature.rsplit(":", 1)[-1], validate=True)
         except ValueError:
             return "it is no signature of Vault"
-        if any(_is_valid(key, raw, text.encode()) for key in keys):
+        if any(_is_valid_signature(key, raw, text.encode()) for key in keys):
             return ""
-        _require_version(signature, versions, name)
+        _require_key_version(signature, versions, name)
         return "it is not one of this key for this chain"
 
     return check
 
 
-def _versions(content: bytes) -> list[int]:
+def _key_versions(content: bytes) -> list[int]:
     """Return the key versions in an answer of Vault; none for other content, which has none."""
     try:
         return [int(version) for version in json.loads(content)["data"]["keys"]]
@@ -58,25 +58,25 @@ def _versions(content: bytes) -> list[int]:
         return []
 
 
-def _require_version(signature: str, versions: list[int], name: str) -> None:
-    """Raise ``Unverifiable`` if the file lacks the key version that a signature names."""
+def _require_key_version(signature: str, versions: list[int], name: str) -> None:
+    """Raise ``UnverifiableSignature`` if the file lacks the key version that a signature names."""
     match = re.match(r"\w+:v([1-9]\d{0,8}):", signature)
     if match is None or not versions or int(match[1]) in versions:
         return
     missing = f"{name} lacks version {match[1]} of the key"
     if int(match[1]) > max(versions):
-        raise Unverifiable(f"{missing}, which is newer", hint="export the key again")
-    raise Unverifiable(
+        raise UnverifiableSignature(f"{missing}, which is newer", hint="export the key again")
+    raise UnverifiableSignature(
         f"{missing}, since Vault exports none below `min_decryption_version`",
         hint="use an export from before that was raised",
     )
 
 
-def _keys(content: bytes, name: str) -> list[PublicKeyTypes]:
+def _parse_public_keys(content: bytes, name: str) -> list[PublicKeyTypes]:
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - slow import
     from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415
 
-    content = _from_vault(content)
+    content = _extract_keys_from_vault_json(content)
     try:
         if _END in content:
             parts = content.split(_END)[:-1]
@@ -92,7 +92,7 @@ def _keys(content: bytes, name: str) -> list[PublicKeyTypes]:
     )
 
 
-def _from_vault(content: bytes) -> bytes:
+def _extract_keys_from_vault_json(content: bytes) -> bytes:
     """Return the public keys in an answer of Vault; return other content unchanged."""
     try:
         keys = json.loads(content)["data"]["keys"].values()
@@ -101,7 +101,7 @@ def _from_vault(content: bytes) -> bytes:
         return content
 
 
-def _is_valid(key: Any, signature: bytes, text: bytes) -> bool:
+def _is_valid_signature(key: Any, signature: bytes, text: bytes) -> bool:
     from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 - slow import
     from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import (  # noqa: PLC0415

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from bridge.evidence.chain import Line, Record, UnreadableLine, is_intact
+from bridge.evidence.chain import EvidenceLine, Record, UnreadableLine, is_intact
 from bridge.model.text.times import parse_nanoseconds
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
@@ -19,7 +19,7 @@ _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 _MAX_INDENTED_LINES = 100_000
 
 
-def lines_of(name: str, text: Iterable[str]) -> Iterator[Line]:
+def lines_of(name: str, text: Iterable[str]) -> Iterator[EvidenceLine]:
     """Yield the lines that are records, or should be.
 
     A line may be a record, or a log line with a record in it. It may have a prefix, as in the
@@ -29,28 +29,28 @@ def lines_of(name: str, text: Iterable[str]) -> Iterator[Line]:
     Args:
         name: Name of the file.
     """
-    decoder = json.JSONDecoder(object_pairs_hook=partial(_object, {}))
+    decoder = json.JSONDecoder(object_pairs_hook=partial(_dict_with_interned_strings, {}))
     number = after = 0
     understood = in_log = False
     reported = set[UnreadableLine]()
-    for number, entry in _entries(text):
-        parsed = _parsed(entry, decoder)
+    for number, entry in _numbered_lines_or_json_objects(text):
+        parsed = _parse_entry(entry, decoder)
         if isinstance(parsed, dict):
             understood, in_log = True, "event" in parsed
-            if (record := _record_in(parsed)) is not None:
-                yield Line(f"{name}:{number}", record)
+            if (record := _extract_record(parsed)) is not None:
+                yield EvidenceLine(f"{name}:{number}", record)
                 after = record["seq"] if isinstance(record.get("seq"), int) else after
                 reported.clear()
             continue
         unread = UnreadableLine.DAMAGED if parsed == UnreadableLine.TEXT and not in_log else parsed
         if unread not in reported:
             reported.add(unread)
-            yield Line(f"{name}:{number}", None, unread, after)
+            yield EvidenceLine(f"{name}:{number}", None, unread, after)
     if number and not understood and UnreadableLine.UNKNOWN not in reported:
-        yield Line(name, None, UnreadableLine.UNKNOWN)
+        yield EvidenceLine(name, None, UnreadableLine.UNKNOWN)
 
 
-def _entries(text: Iterable[str]) -> Iterator[tuple[int, str]]:
+def _numbered_lines_or_json_objects(text: Iterable[str]) -> Iterator[tuple[int, str]]:
     """Yield each line with its number; an indented object, as `jq` prints it, counts as one."""
     lines = enumerate(map(str.rstrip, text), 1)
     for number, line in lines:
@@ -65,7 +65,7 @@ def _entries(text: Iterable[str]) -> Iterator[tuple[int, str]]:
             yield number, "\n".join(parts).removesuffix(",")
 
 
-def _parsed(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | UnreadableLine:
+def _parse_entry(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | UnreadableLine:
     """Return the record or log line in an entry, or else the kind of unread line."""
     start = max(entry.find("{"), 0)
     try:
@@ -77,14 +77,16 @@ def _parsed(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | Unreadabl
     except (ValueError, RecursionError):
         return UnreadableLine.UNKNOWN
     whole = value if isinstance(value, dict) and end == len(entry) else {}
-    if _record_in(whole) is not None:
+    if _extract_record(whole) is not None:
         return whole
     if _CHAIN_KEY.search(entry.replace("\0", "")):  # zeros: UTF-16 appended to UTF-8
         return UnreadableLine.UNKNOWN
     return whole if "event" in whole else UnreadableLine.TEXT
 
 
-def _object(strings: dict[str, str], pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _dict_with_interned_strings(
+    strings: dict[str, str], pairs: list[tuple[str, Any]]
+) -> dict[str, Any]:
     """Build a JSON object. Equal strings are shared, since records repeat most of theirs."""
     shared = strings.setdefault
     fields = {shared(k, k): shared(v, v) if isinstance(v, str) else v for k, v in pairs}
@@ -93,14 +95,14 @@ def _object(strings: dict[str, str], pairs: list[tuple[str, Any]]) -> dict[str, 
     return fields
 
 
-def _record_in(fields: dict[str, Any]) -> Record | None:
+def _extract_record(fields: dict[str, Any]) -> Record | None:
     inner = fields.get("record")
     if isinstance(inner, dict) and "previous" not in fields:
         return inner
     return fields if "hash" in fields and fields.keys() & {"seq", "previous"} else None
 
 
-def instances_of(lines: Iterable[Line]) -> list[str]:
+def instances_of(lines: Iterable[EvidenceLine]) -> list[str]:
     """Return the instances that the records belong to; each has its own chain."""
     instances = set[str]()
     for record in (line.record for line in lines if line.record):
@@ -110,7 +112,7 @@ def instances_of(lines: Iterable[Line]) -> list[str]:
     return sorted(instances)
 
 
-def lines_of_instance(lines: Iterable[Line], instance: str) -> list[Line]:
+def lines_of_instance(lines: Iterable[EvidenceLine], instance: str) -> list[EvidenceLine]:
     """Return the lines of one instance, and those that cannot be proven to belong to another."""
     return [
         line
@@ -172,10 +174,10 @@ class RecordFilter:
 
 def services_in(record: Record) -> set[str]:
     """Return the names of the services in a record."""
-    return {str(row["service"]) for row in (record, *task_rows(record)) if row.get("service")}
+    return {str(row["service"]) for row in (record, *task_counts_in(record)) if row.get("service")}
 
 
-def task_rows(record: Record) -> list[Record]:
+def task_counts_in(record: Record) -> list[Record]:
     """Return the rows of a record's ``tasks``; a changed record may have anything there."""
     rows = record.get("tasks")
     return [row for row in rows if isinstance(row, dict)] if isinstance(rows, list) else []
@@ -190,5 +192,6 @@ def record_time(record: Record) -> float | None:
 
 
 # Former names, which are released.
+task_rows = task_counts_in
 of_instance = lines_of_instance
 moment_of = record_time

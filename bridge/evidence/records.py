@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from bridge.evidence.invalidation import validity_fields
+from bridge.evidence.invalidation import credential_validity_fields
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -59,7 +59,7 @@ _ACTS_FOLLOWING_COMMAND = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Author:
+class RecordAuthor:
     """The bridge that writes records.
 
     Attributes:
@@ -91,7 +91,7 @@ def is_recorded(outcome: Outcome) -> bool:
 
 
 def records_of_outcome(
-    outcome: Outcome, author: Author, world: World, at: float
+    outcome: Outcome, author: RecordAuthor, world: World, at: float
 ) -> Iterator[RecordBody]:
     """Yield the record bodies of an outcome, one for each secret that it concerns.
 
@@ -119,15 +119,15 @@ def records_of_outcome(
             former=subject.former,
             rotation=subject.rotation,
             docker_secret=subject.docker_secret,
-            created=_created(action) if done else "",
-            **_content(outcome, world.swarm),
+            created=_vault_creation_time(action) if done else "",
+            **_content_date_fields(outcome, world.swarm),
             asked_by=_requester(action, subject, versions, world),
             approved_by=_approved_by(subject, versions, world) if event == Event.ROLLING else None,
             tasks=task_counts_by_node(subject.service, versions, world.swarm)
-            if _lists_tasks(action)
+            if _record_needs_task_counts(action)
             else None,
         )
-        yield body | validity_fields(action, versions, world) if done else body
+        yield body | credential_validity_fields(action, versions, world) if done else body
         if outcome.set_aside:
             yield author.body(
                 at,
@@ -140,8 +140,8 @@ def records_of_outcome(
             )
 
 
-def failed_revocation(
-    author: Author, version: SecretVersion, message: str, at: float
+def failed_revocation_record(
+    author: RecordAuthor, version: SecretVersion, message: str, at: float
 ) -> RecordBody:
     """Return the record body for a lease that Vault fails to revoke."""
     return author.body(
@@ -158,7 +158,7 @@ def failed_revocation(
     )
 
 
-def _lists_tasks(action: Action) -> bool:
+def _record_needs_task_counts(action: Action) -> bool:
     """Return whether the record lists the tasks' versions: for rollouts and forced revocations."""
     revokes_used = isinstance(action, TendGeneration) and action.even_used
     return revokes_used or event_of(action) in _ROLLS
@@ -168,23 +168,23 @@ def _requester(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object]:
     """Return who requested an action: an operator, a Vault version, a schedule, or the bridge."""
-    operator = _operator(action, subject, versions, world.swarm)
+    operator = _requesting_operator(action, subject, versions, world.swarm)
     if operator is not None:
         return operator
-    rotate_on = _rotate_on_version(action, subject, versions)
+    rotate_on = _rotation_request_behind(action, subject, versions)
     if rotate_on is not None:
         return _rotate_on_requester(rotate_on)
     if action.reason in (Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK):
         return {"kind": "others"}
     if action.reason in _BY_TIME:
         return {"kind": "schedule"}
-    identity = _identity(action, subject, versions)
+    identity = _version_identity(action, subject, versions)
     if identity and not identity.source.leased and action.reason in _BY_VAULT:
         return _vault_requester(identity, world)
     return {"kind": "bridge"}
 
 
-def _operator(
+def _requesting_operator(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], view: SwarmView
 ) -> Mapping[str, object] | None:
     """Return the operator whose command an action carries out or results from, if any."""
@@ -197,7 +197,7 @@ def _operator(
         left = (m for m in versions if m.identity.version == subject.former)
         return next(filter(None, map(_rollback_requester, left)), None)
     follows = event_of(action) in _ACTS_FOLLOWING_COMMAND and action.reason != Reason.DRIFTED
-    if follows and (command := _command(subject, versions)):
+    if follows and (command := _command_behind_version_change(subject, versions)):
         # A service moves to a version, or stays on it, because of a command. That no longer holds
         # once somebody else has moved the service away.
         return operator_requester(command)
@@ -214,7 +214,9 @@ def _operator(
     return _manual_rollback_requester(action)
 
 
-def _command(subject: ActionSubject, versions: tuple[SecretVersion, ...]) -> OperatorRequest | None:
+def _command_behind_version_change(
+    subject: ActionSubject, versions: tuple[SecretVersion, ...]
+) -> OperatorRequest | None:
     """Return the command by which services go to a version, or leave a newer one."""
     for version in versions:
         if version.docker_name == subject.docker_secret and version.asked:
@@ -233,7 +235,7 @@ def _revocation_request(
     return next((m.end_asked for m in versions if m.docker_name == subject.docker_secret), None)
 
 
-def _rotate_on_version(
+def _rotation_request_behind(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> RotationRequest | None:
     """Return the version of ``lease.rotate_on`` that an action answers or results from, if any."""
@@ -271,7 +273,7 @@ def _approved_by(
     )
 
 
-def _identity(
+def _version_identity(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> Identity | None:
     if isinstance(action, CreateSecret):
@@ -309,7 +311,7 @@ def _vault_requester(identity: Identity, world: World) -> Mapping[str, object]:
     return fields
 
 
-def _created(action: Action) -> str:
+def _vault_creation_time(action: Action) -> str:
     """Return when Vault created the version that a Docker secret is created or adopted for."""
     if isinstance(action, CreateSecret):
         return action.identity.created
@@ -320,7 +322,7 @@ def _created(action: Action) -> str:
     )
 
 
-def _content(outcome: Outcome, view: SwarmView) -> dict[str, object]:
+def _content_date_fields(outcome: Outcome, view: SwarmView) -> dict[str, object]:
     """Return the fields that date a version's content; none if it is as old as the version."""
     action, dates = outcome.action, outcome.content_dates
     if isinstance(action, Annotate):
@@ -377,7 +379,7 @@ def task_counts_by_node(
 
 
 def new_request_records(
-    author: Author, former: SwarmView | None, view: SwarmView, at: float, since: str = ""
+    author: RecordAuthor, former: SwarmView | None, view: SwarmView, at: float, since: str = ""
 ) -> Iterator[RecordBody]:
     """Yield record bodies for the requests that operators made since the previous view.
 
@@ -431,6 +433,7 @@ def _is_later(at: str, since: str) -> bool:
 
 
 # Former names, which are released.
+Author = RecordAuthor
 acts_of = records_of_outcome
 by_wish = operator_requester
 by_approval = approval_requester

@@ -10,7 +10,7 @@ from bridge.encode import csv_text, markdown, markdown_code
 from bridge.evidence.chain import ChainVerdict, Record
 from bridge.evidence.histories import RecordedRotation, SecretHistory, histories_of
 from bridge.evidence.reader import RecordFilter, record_time
-from bridge.evidence.validity import Validity
+from bridge.evidence.validity import VersionValidity
 from bridge.model.text.times import duration_text, parse_seconds_or_none, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Overlap
@@ -93,7 +93,7 @@ def _rotate_on_text(
     """Describe the version of another path that requested a credential, with its time."""
     created = parse_seconds_or_none(str(asked_by.get("created", "")))
     version = text(f"version {asked_by.get('version')} of {asked_by.get('source')}")
-    return f"{version} ({code(str(asked_by['through']))}) of {_time(created)}"
+    return f"{version} ({code(str(asked_by['through']))}) of {_timestamp_or_dash(created)}"
 
 
 # --- the page -------------------------------------------------------------------------------------
@@ -144,10 +144,10 @@ def page_of(report: AuditReport) -> str:
     As in ``status``, the age of a version counts from when its content was first written, also
     before the period.
     """
-    return "\n".join(_page(report)) + "\n"
+    return "\n".join(_markdown_lines(report)) + "\n"
 
 
-def _page(report: AuditReport) -> Iterator[str]:
+def _markdown_lines(report: AuditReport) -> Iterator[str]:
     verdict, record_filter = report.verdict, report.wanted
     shown = [record for record in verdict.records if record_filter.matches(record)]
     yield "# Rotations of secrets: evidence"
@@ -163,7 +163,7 @@ def _page(report: AuditReport) -> Iterator[str]:
     histories = histories_of(record_filter.history_records(verdict.records))
     in_period = {str(record.get("rotation")) for record in shown}
     yield from _summary(report, histories, in_period)
-    yield from _wholeness_section(report)
+    yield from _integrity_section(report)
     yield from _secret_sections(report, histories, in_period)
     yield ""
     yield "## What this does not show"
@@ -177,7 +177,7 @@ def _page(report: AuditReport) -> Iterator[str]:
     )
 
 
-def _wholeness_section(report: AuditReport) -> Iterator[str]:
+def _integrity_section(report: AuditReport) -> Iterator[str]:
     verdict = report.verdict
     yield ""
     yield "## Is the evidence whole?"
@@ -220,15 +220,20 @@ def _summary(
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
     yield from _rotation_counts(versions, secrets)
-    unrevoked = {h.secret for h in histories if any(v.outlives_revocation for v in h.unrevoked)}
+    unrevoked = {
+        h.secret for h in histories if any(v.may_work_despite_revocation for v in h.unrevoked)
+    }
     if unrevoked:
-        yield f"- **A credential that was to be revoked may still be valid:** {_names(unrevoked)}."
+        yield (
+            "- **A credential that was to be revoked may still be valid:** "
+            f"{_name_list_text(unrevoked)}."
+        )
     yield from _max_age_violations(report, with_rotations, secrets)
 
 
 def _rotation_counts(versions: Sequence[RecordedRotation], secrets: set[str]) -> Iterator[str]:
     rotations = [rotation for rotation in versions if rotation.is_rotation]
-    outcomes = Counter(map(_result, rotations))
+    outcomes = Counter(map(_rollout_result_text, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
     if first := sum(rotation.is_first_version for rotation in versions):
@@ -236,7 +241,7 @@ def _rotation_counts(versions: Sequence[RecordedRotation], secrets: set[str]) ->
     if unchanged := len(versions) - len(rotations) - first:
         yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
     rotated = {rotation.secret for rotation in rotations if rotation.is_complete}
-    yield f"- Secrets without a good rotation: {_names(secrets - rotated)}."
+    yield f"- Secrets without a good rotation: {_name_list_text(secrets - rotated)}."
 
 
 def _integrity_text(report: AuditReport) -> str:
@@ -257,16 +262,19 @@ def _max_age_violations(
     """Yield the secrets that exceeded ``max_age`` in the period, and those not judged."""
     late, judged = set[str](), set[str]()
     for history in histories:
-        limit, ages = report.limits.get(history.secret), list(_ages(history, report))
+        limit, ages = report.limits.get(history.secret), list(_version_ages(history, report))
         if limit and any(age is not None and age > limit for age in ages):
             late.add(history.secret)
         elif limit and None not in ages:
             judged.add(history.secret)
-    yield f"- Older than `max_age` in the period: {_names(late)}."
-    yield f"- Without a `max_age`, or with an unknown age: {_names(secrets - late - judged)}."
+    yield f"- Older than `max_age` in the period: {_name_list_text(late)}."
+    yield (
+        "- Without a `max_age`, or with an unknown age: "
+        f"{_name_list_text(secrets - late - judged)}."
+    )
 
 
-def _ages(history: SecretHistory, report: AuditReport) -> Iterator[float | None]:
+def _version_ages(history: SecretHistory, report: AuditReport) -> Iterator[float | None]:
     """Yield the age of each version when it was replaced in the period, or at the period's end."""
     for number, rotation in enumerate(history.rotations):
         if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
@@ -278,7 +286,7 @@ def _ages(history: SecretHistory, report: AuditReport) -> Iterator[float | None]
             yield None  # services may have a version from before the records
 
 
-def _names(names: set[str]) -> str:
+def _name_list_text(names: set[str]) -> str:
     return markdown(abbreviated_list(sorted(names))) or "none"
 
 
@@ -307,14 +315,18 @@ def _secret_sections(
         yield from _secret_section(history, in_period, report)
     # These are named too, since missing records prove nothing.
     silent = sorted(report.limits.keys() - {history.secret for history in histories})
-    policies = (f"{markdown(name)}. {_policy(name, report.limits)}" for name in silent)
-    yield from _listed("## Secrets without a rotation in these records", policies)
+    policies = (f"{markdown(name)}. {_max_age_policy_text(name, report.limits)}" for name in silent)
+    yield from _titled_list_lines("## Secrets without a rotation in these records", policies)
     for history in all_histories:
         if not history.secret:  # such as a pause of all, which may have delayed any secret
-            yield from ("", "## All secrets", *_commands(history, report.wanted.since))
+            yield from (
+                "",
+                "## All secrets",
+                *_operator_command_lines(history, report.wanted.since),
+            )
 
 
-def _policy(secret: str, limits: Mapping[str, float | None]) -> str:
+def _max_age_policy_text(secret: str, limits: Mapping[str, float | None]) -> str:
     if secret not in limits:
         return "Policy: not known, since no configuration with this secret was read."
     limit = limits[secret]
@@ -334,13 +346,16 @@ def _secret_section(
     yield ""
     yield f"## {markdown(history.secret)}"
     yield ""
-    policy = _policy(history.secret, report.limits)
+    policy = _max_age_policy_text(history.secret, report.limits)
     counted = _rotations_in_period(history, in_period, report)
     count = len(counted)
-    yield f"{policy} {_totals(counted)}.{_final_age(history, limit, report.end)}"
+    yield (
+        f"{policy} "
+        f"{_rotation_count_text(counted)}.{_age_at_period_end_text(history, limit, report.end)}"
+    )
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
-        yield from _non_rotation_lines(rotation)
+        yield from _uncounted_version_lines(rotation)
     if len(rows) > count:
         yield from ("", f"The table also has {len(rows) - count} that began before the period.")
     if rows:
@@ -354,20 +369,27 @@ def _secret_section(
         cells = (
             _rotation_cell(rotation),
             describe_requester(rotation.asked_by, markdown, markdown_code) or "-",
-            _time(rotation.created),
-            _time(rotation.good),
-            _age(history.age_of_replaced_content(number), limit),
+            _timestamp_or_dash(rotation.created),
+            _timestamp_or_dash(rotation.good),
+            _age_text(history.age_of_replaced_content(number), limit),
             _overlap_text(rotation, history.overlaps_of(number)),
-            _outcome(rotation),
+            _rotation_outcome_text(rotation),
         )
         yield f"| {' | '.join(cells)} |"
-    yield from _commands(history, report.wanted.since)
-    yield from _listed("Changes without the bridge:", _moves(history, report.wanted.since))
-    failures = (*_failures(history, shown), *_failed_revocations(history, report.wanted.since))
-    yield from _listed("Failures, and how they ended:", sorted(failures, key=_leading_time))
+    yield from _operator_command_lines(history, report.wanted.since)
+    yield from _titled_list_lines(
+        "Changes without the bridge:", _external_change_lines(history, report.wanted.since)
+    )
+    failures = (
+        *_failure_lines(history, shown),
+        *_failed_revocation_lines(history, report.wanted.since),
+    )
+    yield from _titled_list_lines(
+        "Failures, and how they ended:", sorted(failures, key=_timestamp_at_line_start)
+    )
 
 
-def _non_rotation_lines(rotation: RecordedRotation) -> Iterator[str]:
+def _uncounted_version_lines(rotation: RecordedRotation) -> Iterator[str]:
     if rotation.start is None:
         origin = "was adopted" if rotation.adopted else "is older than these records"
     elif rotation.is_first_version:
@@ -388,74 +410,77 @@ def _rotation_cell(rotation: RecordedRotation) -> str:
     return f"{text} as {markdown(docker_name)}" if docker_name else text
 
 
-def _leading_time(line: str) -> str:
+def _timestamp_at_line_start(line: str) -> str:
     return line.partition(" ")[0]
 
 
-def _totals(counted: Sequence[RecordedRotation]) -> str:
+def _rotation_count_text(counted: Sequence[RecordedRotation]) -> str:
     unchanged = sum(rotation.unchanged and not rotation.is_first_version for rotation in counted)
     text = f"{sum(rotation.is_rotation for rotation in counted)} rotations"
     return f"{text}, and {unchanged} versions with unchanged content" if unchanged else text
 
 
-def _final_age(history: SecretHistory, limit: float | None, end: float) -> str:
+def _age_at_period_end_text(history: SecretHistory, limit: float | None, end: float) -> str:
     """Return how old the version in use is at the end of the period, compared with ``max_age``.
 
     A secret that is not in use any more does not get older.
     """
     if history.unused is not None:
-        return f" Not in use since {_time(history.unused)}: no service has it."
+        return f" Not in use since {_timestamp_or_dash(history.unused)}: no service has it."
     if history.forgotten is not None:
-        return f" Forgotten since {_time(history.forgotten)}: the bridge keeps no version of it."
+        return (
+            f" Forgotten since {_timestamp_or_dash(history.forgotten)}: "
+            "the bridge keeps no version of it."
+        )
     oldest = history.oldest
     which = "oldest version in use" if history.in_use else "newest version"
     names = history.names_of(oldest.version, len(history.rotations))
-    text = f" At {_time(end)} the {which} is {_version_names_text(names, '')}"
+    text = f" At {_timestamp_or_dash(end)} the {which} is {_version_names_text(names, '')}"
     if oldest.content_created_at is None:
         return f"{text}; the records do not show when Vault created it."
-    age = _age(max(0.0, end - oldest.content_created_at), limit)
+    age = _age_text(max(0.0, end - oldest.content_created_at), limit)
     if oldest.content_created_at != oldest.created:
-        return f"{text}, with content of {_content_date(oldest)}: {age}."
-    return f"{text}, created {_time(oldest.created)}: {age}."
+        return f"{text}, with content of {_content_date_text(oldest)}: {age}."
+    return f"{text}, created {_timestamp_or_dash(oldest.created)}: {age}."
 
 
-def _content_date(rotation: RecordedRotation) -> str:
+def _content_date_text(rotation: RecordedRotation) -> str:
     file = f" (file {markdown(rotation.oldest_file)})" if rotation.oldest_file else ""
-    return f"{_time(rotation.content_created_at)}{file}"
+    return f"{_timestamp_or_dash(rotation.content_created_at)}{file}"
 
 
-def _listed(title: str, items: Iterable[str]) -> list[str]:
+def _titled_list_lines(title: str, items: Iterable[str]) -> list[str]:
     """Return the lines of a list below its title; none if it is empty."""
     lines = [f"- {item}" for item in items]
     return ["", title, "", *lines] if lines else []
 
 
-def _commands(history: SecretHistory, since: float | None) -> list[str]:
+def _operator_command_lines(history: SecretHistory, since: float | None) -> list[str]:
     commands = ((at, by) for at, by in history.commands if since is None or at >= since)
     items = (
         f"{timestamp(at)} {describe_requester(by, markdown, markdown_code)}" for at, by in commands
     )
-    return _listed("Commands of operators:", items)
+    return _titled_list_lines("Commands of operators:", items)
 
 
-def _moves(history: SecretHistory, since: float | None) -> Iterator[str]:
+def _external_change_lines(history: SecretHistory, since: float | None) -> Iterator[str]:
     for at, message in history.moves:
         if since is None or at >= since:
             yield f"{timestamp(at)} {markdown(message)}"
 
 
-def _failures(
+def _failure_lines(
     history: SecretHistory, shown: Sequence[tuple[int, RecordedRotation]]
 ) -> Iterator[str]:
     for number, rotation in shown:
         for at, service, message in rotation.failures:
             on_service = f" on {markdown(service)}" if service else ""
-            resolution = _resolution(history, number, service, at)
+            resolution = _how_failure_was_resolved(history, number, service, at)
             name = markdown_code(rotation.name)
             yield f"{timestamp(at)} {name}{on_service}: {markdown(message)} ({resolution})"
 
 
-def _failed_revocations(history: SecretHistory, since: float | None) -> Iterator[str]:
+def _failed_revocation_lines(history: SecretHistory, since: float | None) -> Iterator[str]:
     """Yield the failed revocations of the credentials that lasted into the period."""
     for validity in history.unrevoked:
         if validity.invalid_at is not None and validity.invalid_at < (since or 0):
@@ -466,14 +491,14 @@ def _failed_revocations(history: SecretHistory, since: float | None) -> Iterator
             yield f"{timestamp(at)} {name}: {markdown(message)} ({_invalidation_text(validity)})"
 
 
-def _invalidation_text(validity: Validity) -> str:
+def _invalidation_text(validity: VersionValidity) -> str:
     if validity.invalid_at is None:
         return "not ended yet: it may still be valid"
     # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.
-    return f"gone from Vault since {_time(validity.invalid_at)}"
+    return f"gone from Vault since {_timestamp_or_dash(validity.invalid_at)}"
 
 
-def _resolution(history: SecretHistory, number: int, service: str, at: float) -> str:
+def _how_failure_was_resolved(history: SecretHistory, number: int, service: str, at: float) -> str:
     """Describe how a failure was resolved: by a good version, or else by a rollback.
 
     If the version had been good before, the failure was resolved once the service recovered.
@@ -483,19 +508,21 @@ def _resolution(history: SecretHistory, number: int, service: str, at: float) ->
     if recovery:
         since, version = recovery
         names = history.names_of(version, number + 1)
-        on_version = f"on {_version_names_text(names, 'version')} since {_time(since)}"
+        on_version = f"on {_version_names_text(names, 'version')} since {_timestamp_or_dash(since)}"
     if on_version and good is not None and good < at:
         return f"well {on_version}"
     next_good = history.first_good_after_failure(number, at)
     if next_good:
-        return f"ended with {markdown_code(next_good.name)}, good {_time(next_good.good)}"
+        return (
+            f"ended with {markdown_code(next_good.name)}, good {_timestamp_or_dash(next_good.good)}"
+        )
     return f"back {on_version}; none after it is good yet" if on_version else "not ended yet"
 
 
-def _age(seconds: float | None, limit: float | None) -> str:
+def _age_text(seconds: float | None, limit: float | None) -> str:
     if seconds is None:
         return "-"
-    text = _span(seconds)
+    text = _duration_in_one_unit(seconds)
     return f"{text}, **longer than the policy**" if limit and seconds > limit else text
 
 
@@ -503,41 +530,43 @@ def _overlap_text(rotation: RecordedRotation, windows: Sequence[Overlap]) -> str
     """Return the periods of a rotation. A failed version has one only if a service worked on it."""
     if not windows or (rotation.failed and not rotation.converged):
         return "-"
-    return ("on some services: " if rotation.failed else "") + "; ".join(map(_window, windows))
+    return ("on some services: " if rotation.failed else "") + "; ".join(
+        map(_overlap_period_text, windows)
+    )
 
 
-def _window(window: Overlap) -> str:
+def _overlap_period_text(window: Overlap) -> str:
     if window.end is None:
         return f"from {timestamp(window.begin)} on"
-    span = _span(window.end - window.begin)
+    span = _duration_in_one_unit(window.end - window.begin)
     return f"{timestamp(window.begin)} to {timestamp(window.end)} ({span})"
 
 
-def _span(seconds: float) -> str:
+def _duration_in_one_unit(seconds: float) -> str:
     day, hour = 86400, 3600
     if seconds >= 2 * day:
         return f"{seconds / day:.1f} days"
     return f"{seconds / hour:.1f} hours" if seconds >= 2 * hour else f"{seconds:.0f} s"
 
 
-def _outcome(rotation: RecordedRotation) -> str:
+def _rotation_outcome_text(rotation: RecordedRotation) -> str:
     """Describe a rotation's outcome: good or failed, followed by any operator's intervention."""
     after = ", after failures" if rotation.good is not None and rotation.failed_before_good else ""
     if rotation.is_complete and rotation.unrevoked:
         after += ", after a failed revocation"
-    result = _result(rotation)
+    result = _rollout_result_text(rotation)
     if rotation.unchanged:
         # Only a rotation can be good; any other result of its rollout still matters.
         rollout = "" if rotation.is_complete else f", {result}"
-        result = f"unchanged since {_content_date(rotation)}{rollout}"
-    return f"{result}{after}{_by_operator(rotation)}"
+        result = f"unchanged since {_content_date_text(rotation)}{rollout}"
+    return f"{result}{after}{_operator_rollback_suffix(rotation)}"
 
 
-def _result(rotation: RecordedRotation) -> str:
+def _rollout_result_text(rotation: RecordedRotation) -> str:
     if rotation.is_complete:
         return "good"
     if rotation.good is not None:
-        has_failed = any(v.failures and v.outlives_revocation for v in rotation.unrevoked)
+        has_failed = any(v.failures and v.may_work_despite_revocation for v in rotation.unrevoked)
         return "revocation failed" if has_failed else "revocation not confirmed"
     if rotation.failed:
         return "failed"
@@ -546,19 +575,19 @@ def _result(rotation: RecordedRotation) -> str:
     return "came with a deploy" if rotation.reached_service else "not rolled out"
 
 
-def _by_operator(rotation: RecordedRotation) -> str:
+def _operator_rollback_suffix(rotation: RecordedRotation) -> str:
     """Return who rolled services back from a version, or set it aside while none had to move."""
     if rotation.aside is not None:
         verb = "rolled back" if rotation.left else "set aside"
-        return f", then {verb} by an operator {_time(rotation.aside)}"
+        return f", then {verb} by an operator {_timestamp_or_dash(rotation.aside)}"
     if not rotation.left:
         return ""
     at, command = min(rotation.left.values())
     services = markdown(", ".join(sorted(rotation.left)))
-    return f", then rolled back on {services} by {markdown_code(command)} {_time(at)}"
+    return f", then rolled back on {services} by {markdown_code(command)} {_timestamp_or_dash(at)}"
 
 
-def _time(at: float | None) -> str:
+def _timestamp_or_dash(at: float | None) -> str:
     return "-" if at is None else timestamp(at)
 
 

@@ -45,7 +45,7 @@ def is_failed_revocation(record: Record) -> bool:
 
 
 @dataclass(kw_only=True, slots=True)
-class Validity:
+class VersionValidity:
     """The validity of one version. Times are seconds since the epoch.
 
     Attributes:
@@ -69,7 +69,7 @@ class Validity:
     untracked: bool = False
 
     @property
-    def outlives_revocation(self) -> bool:
+    def may_work_despite_revocation(self) -> bool:
         """Whether it was to be revoked, and was not seen to end."""
         return self.invalid_at is None and (self.revoked_at is not None or bool(self.failures))
 
@@ -110,26 +110,26 @@ class Validity:
         self.invalid_at = self.revoked_at if at_once and not self.failures else at
 
 
-class Validities:
+class ValidityByVersion:
     """The validity of each version of one secret. A path that is created again repeats numbers."""
 
     def __init__(self, records: Iterable[Record]) -> None:
-        self._by_number: dict[int, list[Validity]] = {}
+        self._by_number: dict[int, list[VersionValidity]] = {}
         self._issues: bool | None = None
         for record in records:
             at, number = record_time(record), record.get("version")
             if at is not None and isinstance(number, int):
                 self._add_record(record, number, at)
 
-    def __iter__(self) -> Iterator[Validity]:
+    def __iter__(self) -> Iterator[VersionValidity]:
         return (validity for same in self._by_number.values() for validity in same)
 
-    def validity_at(self, number: int, at: float) -> Validity:
+    def validity_at(self, number: int, at: float) -> VersionValidity:
         """Return the validity of the version that had a number at a time."""
-        same = self._by_number.get(number) or [Validity(version=number, since=at)]
+        same = self._by_number.get(number) or [VersionValidity(version=number, since=at)]
         return same[max(0, bisect_right(same, at, key=lambda validity: validity.since) - 1)]
 
-    def is_expiry_observable(self, validity: Validity) -> bool:
+    def is_expiry_observable(self, validity: VersionValidity) -> bool:
         """Return whether a version's end can be seen; one before the records is like the first."""
         return bool(
             self._issues if validity.is_expiry_observable is None else validity.is_expiry_observable
@@ -140,22 +140,22 @@ class Validities:
         is_created = act in _CREATIONS and record.get("outcome") == "done"
         validities = self._by_number.get(number)
         if is_created and validities and validities[-1].rotation not in ("", rotation):
-            validities.append(Validity(version=number, since=at))
-        validity = self._latest(number, at)
+            validities.append(VersionValidity(version=number, since=at))
+        validity = self._latest_validity(number, at)
         if is_created or act in _OF_CREDENTIALS:
             validity.rotation = rotation
         validity.add_record(record, at)
         if is_created and self._issues is None:
             self._issues = act == Event.MINTED
         if record.get("outcome") == "done":
-            for lost in _seen_invalid(record, number):
-                self._latest(lost, at).mark_invalid(at)
+            for lost in _versions_recorded_as_invalid(record, number):
+                self._latest_validity(lost, at).mark_invalid(at)
 
-    def _latest(self, number: int, at: float) -> Validity:
-        return self._by_number.setdefault(number, [Validity(version=number, since=at)])[-1]
+    def _latest_validity(self, number: int, at: float) -> VersionValidity:
+        return self._by_number.setdefault(number, [VersionValidity(version=number, since=at)])[-1]
 
 
-def _seen_invalid(record: Record, number: int) -> list[int]:
+def _versions_recorded_as_invalid(record: Record, number: int) -> list[int]:
     """Return the versions that were invalid when a generation was issued or rolled out."""
     invalid = record.get("invalid")
     if isinstance(invalid, list):

@@ -33,7 +33,7 @@ from bridge.guard.writes import (
     changed_references,
 )
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.stored.alias import foreign_labels
+from bridge.model.stored.alias import labels_of_other_tools
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK_LABEL, Reference
@@ -68,8 +68,8 @@ def handle_request(
         if right.method == method and re.fullmatch(right.pattern, target):
             path, _, query = target.partition("?")
             object_id = next(filter(_ID.fullmatch, path.split("/")), "")
-            body = _parsed(content) if method == "POST" else None
-            call = _Call(
+            body = _parse_json_body(content) if method == "POST" else None
+            call = _DockerApiRequest(
                 rules=rules,
                 engine=engine,
                 object_id=object_id,
@@ -82,7 +82,7 @@ def handle_request(
     raise GuardRefusal(GuardRule.CALL, f"the bridge needs no such {method} request")
 
 
-def _parsed(content: bytes) -> object:
+def _parse_json_body(content: bytes) -> object:
     try:
         return json.loads(content)
     except (ValueError, RecursionError):
@@ -90,7 +90,7 @@ def _parsed(content: bytes) -> object:
 
 
 @dataclass(frozen=True, kw_only=True)
-class _Call:
+class _DockerApiRequest:
     """One request whose URL is one of ``engine_rights``, which also fixes the query's form."""
 
     rules: GuardRules
@@ -144,7 +144,7 @@ class _Call:
             raise GuardRefusal(GuardRule.DRIVER, "a Docker secret may have no `Driver`")
         name = field(self.body, str, "Name")
         driver = field(self.body, str, "Templating", "Name")
-        siblings = self._secrets_of(field(self.body, str, "Labels", SECRET))
+        siblings = self._docker_secrets_of_entry(field(self.body, str, "Labels", SECRET))
         others = inherited_labels(name, field(self.body, dict, "Labels"), siblings.values())
         labels = labels_in(self.body, others=others) | others
         self.rules.check_creation(DockerSecret("", name, 0, labels, driver), siblings.values())
@@ -153,18 +153,18 @@ class _Call:
             spec["Templating"] = {"Name": driver}
         if siblings or self.rules.has_own_entry(labels[SECRET]):
             return self._create("secret", spec)
-        return self._create_first_in_tree(spec)
+        return self._create_new_tree_secret_within_quota(spec)
 
-    def _create_first_in_tree(self, spec: Json) -> Any:
+    def _create_new_tree_secret_within_quota(self, spec: Json) -> Any:
         name = spec["Labels"][SECRET]
         if not self.quota.is_likely_to_fit(self.rules):
-            self._check_growth(name)
+            self._recount_and_check_tree_quota(name)
             return self._create("secret", spec)
         created = self._create("secret", spec)
         try:
             index = self._get(f"/secrets/{created['ID']}")["Version"]["Index"]
             if not self.quota.confirm(self.rules, index):
-                self._check_growth(name)
+                self._recount_and_check_tree_quota(name)
         except GuardRefusal:
             # The quota was used up past this guard, since its latest request.
             self.record(AllowedWrite(write=Verb.REMOVE, object=f"secret {spec['Name']}"))
@@ -175,7 +175,7 @@ class _Call:
             raise
         return created
 
-    def _check_growth(self, name: str) -> None:
+    def _recount_and_check_tree_quota(self, name: str) -> None:
         """Count the trees' secrets, and refuse one of this name if the others fill the quota."""
         self.quota.forget()
         filters = json.dumps({"label": [f"{INSTANCE}={self.rules.instance}"]})
@@ -197,20 +197,20 @@ class _Call:
             return
         self._require_current_index(raw)
         # Only these are shown, so a guess of any other label's value must fail alike.
-        others = foreign_labels(
+        others = labels_of_other_tools(
             shown.visible_secret(raw, self.rules.instance)["Spec"].get("Labels") or {}
         )
         labels = labels_in(self.body, present.labels.get(STACK_LABEL), others=others)
         self.rules.check_labels(present, labels)
         if saved := new_saved_labels(present.labels, labels):
-            check_saved_labels(saved, self._secrets_of(labels[SECRET]).values())
-        self._check_records(present, labels)
-        wanted = _with_foreign_labels(raw, labels)
+            check_saved_labels(saved, self._docker_secrets_of_entry(labels[SECRET]).values())
+        self._check_new_rollout_records(present, labels)
+        wanted = _with_labels_of_other_tools(raw, labels)
         if STACK_LABEL not in field(self.body, dict, "Labels"):
             wanted.pop(STACK_LABEL, None)  # or `docker stack rm` would remove the secret
         self._write_labels("secret", raw, wanted)
 
-    def _check_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
+    def _check_new_rollout_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
         records = new_baselines(present.labels, labels)
         if not records:
             return
@@ -221,7 +221,7 @@ class _Call:
         if not records.keys() <= services.keys():
             raise OutdatedObject  # the service was removed since the bridge decided
         named = self._secrets_named_by(ref for raw in listed for ref in references_in(raw["Spec"]))
-        docker_secrets = named | self._secrets_of(labels[SECRET])
+        docker_secrets = named | self._docker_secrets_of_entry(labels[SECRET])
         for service_id, record in records.items():
             self.rules.check_record(labels[SECRET], record, services[service_id], docker_secrets)
 
@@ -241,18 +241,20 @@ class _Call:
         raw = self._get(f"/configs/{self.object_id}")
         self.rules.check_config(raw["Spec"]["Name"])
         self._require_current_index(raw)
-        self._write_labels("config", raw, _with_foreign_labels(raw, labels_in(self.body)))
+        self._write_labels("config", raw, _with_labels_of_other_tools(raw, labels_in(self.body)))
 
     def _create(self, kind: str, spec: Json) -> Any:
-        self._record_labels(Verb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
+        self._log_label_change(Verb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
         return filter_fields(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
 
     def _write_labels(self, kind: str, raw: Json, labels: dict[str, str]) -> None:
         spec = raw["Spec"]
-        self._record_labels(Verb.UPDATE, f"{kind} {spec['Name']}", spec.get("Labels") or {}, labels)
+        self._log_label_change(
+            Verb.UPDATE, f"{kind} {spec['Name']}", spec.get("Labels") or {}, labels
+        )
         self._write(kind, raw, spec | {"Labels": labels})
 
-    def _record_labels(
+    def _log_label_change(
         self, verb: Verb, subject: str, before: dict[str, str], after: dict[str, str]
     ) -> None:
         write = AllowedWrite(write=verb, object=subject, labels=changed_labels(before, after))
@@ -276,7 +278,7 @@ class _Call:
             if reference.secret_id not in docker_secrets:
                 raise EngineError(HTTPStatus.NOT_FOUND, "secret not found")
         for name in self.rules.moved_secrets(raw, after, docker_secrets):
-            docker_secrets |= self._secrets_of(name)
+            docker_secrets |= self._docker_secrets_of_entry(name)
         to_zero = count_in(self.body) == 0 and count_in(spec) != 0
         self.rules.check_update(raw, after, woken, docker_secrets, to_zero=to_zero)
         if to_zero:
@@ -316,7 +318,7 @@ class _Call:
         ids = sorted({ref.secret_id for ref in references if _ID.fullmatch(ref.secret_id)})
         return self._find_secrets(id=ids) if ids else {}
 
-    def _secrets_of(self, name: str) -> dict[str, DockerSecret]:
+    def _docker_secrets_of_entry(self, name: str) -> dict[str, DockerSecret]:
         if not self.rules.configured(name):
             return {}
         return self._find_secrets(label=[f"{INSTANCE}={self.rules.instance}", f"{SECRET}={name}"])
@@ -333,7 +335,7 @@ def _set_references(spec: Json, references: list[Reference]) -> None:
     container["Secrets"] = [as_read.get(ref) or ref.write() for ref in references]
 
 
-def _with_foreign_labels(raw: Json, labels: dict[str, str]) -> dict[str, str]:
+def _with_labels_of_other_tools(raw: Json, labels: dict[str, str]) -> dict[str, str]:
     """Return new labels of the bridges with those that other tools have given an object."""
     present = raw["Spec"].get("Labels") or {}
     return {key: present[key] for key in present.keys() - bridge_labels(present).keys()} | labels
@@ -345,22 +347,22 @@ def _docker_secret(raw: Json) -> DockerSecret:
     return DockerSecret(raw["ID"], spec["Name"], 0, spec.get("Labels") or {}, driver)
 
 
-_HANDLERS: dict[rights.EngineRight, Callable[[_Call], Any]] = {
-    rights.VERSION: _Call.version,
-    rights.SERVICES: _Call.services,
-    rights.SERVICE: _Call.service,
-    rights.UPDATE_SERVICE: _Call.update_service,
-    rights.TASKS: _Call.tasks,
-    rights.NODES: _Call.nodes,
-    rights.SECRETS: _Call.secrets,
-    rights.SECRET: _Call.secret,
-    rights.CREATE_SECRET: _Call.create_secret,
-    rights.LABEL_SECRET: _Call.update_secret,
-    rights.REMOVE_SECRET: _Call.remove_secret,
-    rights.CONFIGS: _Call.configs,
-    rights.CREATE_CONFIG: _Call.create_config,
-    rights.LABEL_CONFIG: _Call.update_config,
-    rights.EVENTS: _Call.events,
+_HANDLERS: dict[rights.PermittedEngineCall, Callable[[_DockerApiRequest], Any]] = {
+    rights.VERSION: _DockerApiRequest.version,
+    rights.SERVICES: _DockerApiRequest.services,
+    rights.SERVICE: _DockerApiRequest.service,
+    rights.UPDATE_SERVICE: _DockerApiRequest.update_service,
+    rights.TASKS: _DockerApiRequest.tasks,
+    rights.NODES: _DockerApiRequest.nodes,
+    rights.SECRETS: _DockerApiRequest.secrets,
+    rights.SECRET: _DockerApiRequest.secret,
+    rights.CREATE_SECRET: _DockerApiRequest.create_secret,
+    rights.LABEL_SECRET: _DockerApiRequest.update_secret,
+    rights.REMOVE_SECRET: _DockerApiRequest.remove_secret,
+    rights.CONFIGS: _DockerApiRequest.configs,
+    rights.CREATE_CONFIG: _DockerApiRequest.create_config,
+    rights.LABEL_CONFIG: _DockerApiRequest.update_config,
+    rights.EVENTS: _DockerApiRequest.events,
 }
 
 

@@ -40,16 +40,16 @@ class GuardEngineConnection(HTTPConnection):
 
     def call(self, method: str, path: str, body: object = None, **query: object) -> Any:
         """Send a request, and return the answer's JSON; None if the answer is empty."""
-        with self._or_bad_gateway():
+        with self._convert_errors_to_no_answer():
             content = self._send(method, path, body, query).read()
             return json.loads(content) if content else None
 
     def stream(self, path: str, **query: object) -> Iterator[Any]:
         """Open a stream, and return its objects. They end with it, or after ``interrupt``."""
-        with self._or_bad_gateway():
+        with self._convert_errors_to_no_answer():
             answer = self._send("GET", path, None, query)
             self.sock.settimeout(None)
-        return _objects(answer)
+        return _parse_json_lines(answer)
 
     def interrupt(self) -> None:
         """End the wait of another thread for the engine."""
@@ -75,7 +75,7 @@ class GuardEngineConnection(HTTPConnection):
         return answer
 
     @contextmanager
-    def _or_bad_gateway(self) -> Iterator[None]:
+    def _convert_errors_to_no_answer(self) -> Iterator[None]:
         try:
             yield
         except (OSError, HTTPException, ValueError, KeyError, TypeError) as error:
@@ -84,7 +84,7 @@ class GuardEngineConnection(HTTPConnection):
             raise NoAnswer(message) from None
 
 
-def _objects(answer: HTTPResponse) -> Iterator[Any]:
+def _parse_json_lines(answer: HTTPResponse) -> Iterator[Any]:
     with answer, suppress(OSError, HTTPException, ValueError):
         for line in answer:
             yield json.loads(line)

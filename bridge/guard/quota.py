@@ -18,7 +18,7 @@ MAX_AGE = 60.0
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class _Count:
+class _TreeSecretCount:
     """A count of the trees' secrets.
 
     Attributes:
@@ -43,11 +43,11 @@ class TreeQuota:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._count: _Count | None = None
+        self._count: _TreeSecretCount | None = None
 
     def record_count(self, rules: GuardRules, room: int, index: int) -> None:
         """Record that ``room`` further secrets were allowed at a version index, or after it."""
-        self._count = _Count(
+        self._count = _TreeSecretCount(
             rules=rules,
             at=self._clock(),
             index=index,

@@ -15,10 +15,14 @@ from bridge.guard.requests import count_in, reference_in, references_in
 from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.stored.alias import foreign_labels, read_foreign_labels, write_foreign_labels
+from bridge.model.stored.alias import (
+    labels_of_other_tools,
+    read_foreign_labels,
+    write_foreign_labels,
+)
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.allowed import Allowance, forbidden_change, secret_of
+from bridge.model.swarm.allowed import AllowedReferenceChanges, forbidden_change, secret_of
 from bridge.model.swarm.file_fields import read_request_label, secret_request_labels
 from bridge.model.swarm.service import GUARD_LABEL, Reference
 from bridge.model.versions.labels import (
@@ -139,7 +143,7 @@ class GuardRules:
         """Allow a guess of the content for the instance's own, and for what it may adopt."""
         is_own = secret_of(present.labels, self.instance) is not None
         if not is_own and not any(self.may_adopt(name, present) for name in self._listed):
-            raise self._not_adoptable(present)
+            raise self._not_adoptable_error(present)
 
     def check_labels(self, present: DockerSecret, wanted: Labels) -> None:
         """Allow new labels on the instance's own, an adoption, and the end of one."""
@@ -150,7 +154,7 @@ class GuardRules:
         if adopts and adopter and not self.configured(adopter):
             raise GuardRefusal(GuardRule.NAME, f"{adopter} is no configured secret")
         if adopts and not self.may_adopt(adopter, present):
-            raise self._not_adoptable(present)
+            raise self._not_adoptable_error(present)
         self._check_new_alias(present, wanted)
         if name is None:
             return
@@ -181,7 +185,7 @@ class GuardRules:
         match = match_name(secret, present.name)
         return match is not None and match.is_adoptable and not why_not_adoptable(secret)
 
-    def _not_adoptable(self, present: DockerSecret) -> GuardRefusal:
+    def _not_adoptable_error(self, present: DockerSecret) -> GuardRefusal:
         remedy = "to adopt it, name it in `adopt_names` of an entry below `secrets`"
         return GuardRefusal(GuardRule.OWNER, f"{present.name} is not of {self.instance}: {remedy}")
 
@@ -195,7 +199,7 @@ class GuardRules:
         Args:
             docker_secrets: Those that the service has, and all of this secret.
         """
-        allowances = self._allowances([name], service, docker_secrets)
+        allowances = self._allowed_reference_changes([name], service, docker_secrets)
         allowed_references = [
             ref
             for each in allowances
@@ -214,7 +218,7 @@ class GuardRules:
     ) -> set[str]:
         """Return the names of the instance's secrets whose references an update changes."""
         changed = set(references_in(service["Spec"])).symmetric_difference(after)
-        return self._secrets_in(changed, docker_secrets)
+        return self._own_secret_names_in(changed, docker_secrets)
 
     def check_update(
         self,
@@ -236,7 +240,7 @@ class GuardRules:
         name, before = spec["Name"], references_in(spec)
         if GUARD_LABEL in (spec.get("Labels") or ()):
             raise GuardRefusal(GuardRule.SERVICE, f"{name} is a guard")
-        _check_job(spec, to_zero=to_zero, moves=set(after) != set(before))
+        _check_job_update(spec, to_zero=to_zero, moves=set(after) != set(before))
         if after == before and not woken:
             raise GuardRefusal(GuardRule.SERVICE, f"the update of {name} changes no reference")
         if len(woken) > MAX_WOKEN_LABEL_LENGTH:
@@ -246,36 +250,40 @@ class GuardRules:
         if woken and not self._is_managed(service, docker_secrets):
             raise GuardRefusal(GuardRule.SERVICE, f"{name} has no secret of {self.instance}")
         moved = self.moved_secrets(service, after, docker_secrets)
-        allowances = self._allowances(moved, service, docker_secrets)
+        allowances = self._allowed_reference_changes(moved, service, docker_secrets)
         if forbidden := forbidden_change(before, after, allowances):
             raise GuardRefusal(GuardRule.REFERENCES, f"{name}: {forbidden}")
 
     def _is_managed(self, service: Json, docker_secrets: DockerSecrets) -> bool:
         spec = service["Spec"]
         references = references_in(spec) + references_in(service.get("PreviousSpec") or {})
-        if self._secrets_in(references, docker_secrets):
+        if self._own_secret_names_in(references, docker_secrets):
             return True
         names = (*self._listed, *secret_request_labels(spec.get("Labels") or {}))
-        return any(self._files(secret, spec) for name in names for secret in self.configured(name))
+        return any(
+            self._allowed_file_fields(secret, spec)
+            for name in names
+            for secret in self.configured(name)
+        )
 
-    def _secrets_in(
+    def _own_secret_names_in(
         self, references: Iterable[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
         named = (docker_secrets.get(reference.secret_id) for reference in references)
         return {name for each in named if each and (name := secret_of(each.labels, self.instance))}
 
-    def _allowances(
+    def _allowed_reference_changes(
         self, names: Iterable[str], service: Json, docker_secrets: DockerSecrets
-    ) -> list[Allowance]:
+    ) -> list[AllowedReferenceChanges]:
         label, allowances = ROLL + service["ID"], []
         for name in names:
             own = (s for s in docker_secrets.values() if secret_of(s.labels, self.instance) == name)
             records = [RollRecord.read(each.labels[label]) for each in own if label in each.labels]
             allowances += [
-                Allowance(
+                AllowedReferenceChanges(
                     instance=self.instance,
                     secret=secret,
-                    files=self._files(secret, service["Spec"]),
+                    files=self._allowed_file_fields(secret, service["Spec"]),
                     present=references_in(service["Spec"]),
                     records=list(filter(None, records)),
                     docker_secrets=docker_secrets,
@@ -284,7 +292,7 @@ class GuardRules:
             ]
         return allowances
 
-    def _files(self, secret: DesiredSecret, spec: Json) -> tuple[FileFields, ...]:
+    def _allowed_file_fields(self, secret: DesiredSecret, spec: Json) -> tuple[FileFields, ...]:
         """Return the files that the configuration lists for a service, or grants to its label."""
         for mapping in secret.services:
             if mapping.service == spec["Name"]:
@@ -334,12 +342,12 @@ def check_saved_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
 
 def inherited_labels(name: str, wanted: Labels, siblings: Iterable[DockerSecret]) -> dict[str, str]:
     """Return a new alias's labels of other tools if they were saved from its predecessor."""
-    others = foreign_labels(wanted)
+    others = labels_of_other_tools(wanted)
     saved = (read_foreign_labels(each.labels.get(FOREIGN_LABELS + name, "")) for each in siblings)
     return others if ALIAS_OF in wanted and others in saved else {}
 
 
-def _check_job(spec: Json, *, to_zero: bool, moves: bool) -> None:
+def _check_job_update(spec: Json, *, to_zero: bool, moves: bool) -> None:
     """Allow a count of 0 only for a job, and no update that would run a job again.
 
     Args:
@@ -348,7 +356,7 @@ def _check_job(spec: Json, *, to_zero: bool, moves: bool) -> None:
     name = spec["Name"]
     if _is_job(spec) and not to_zero and count_in(spec) != 0:
         raise GuardRefusal(GuardRule.SERVICE, f"{name} is a job, which the update would run again")
-    if to_zero and not _can_finish(spec):
+    if to_zero and not _has_count_and_can_finish(spec):
         raise GuardRefusal(GuardRule.SERVICE, f"{name} is no replicated job, so its count is fixed")
     if (to_zero or _is_job(spec)) and not moves:
         raise GuardRefusal(GuardRule.SERVICE, f"the job {name} is updated only with a reference")
@@ -358,7 +366,7 @@ def _is_job(spec: Json) -> bool:
     return not {"ReplicatedJob", "GlobalJob"}.isdisjoint(spec.get("Mode") or ())
 
 
-def _can_finish(spec: Json) -> bool:
+def _has_count_and_can_finish(spec: Json) -> bool:
     """Return whether a service has a count, and leaves a task alone that has run to its end."""
     mode = spec.get("Mode") or ()
     restart = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition")

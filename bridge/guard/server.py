@@ -88,13 +88,13 @@ class Guard:
 
     def is_replaced(self) -> bool:
         """Return whether another guard answers in this one's place."""
-        return not self._has_socket() and not is_abandoned(self._listen)
+        return not self._still_owns_socket_file() and not is_abandoned(self._listen)
 
     def has_lost_socket(self) -> bool:
         """Return whether nobody answers: a successor has ended, or the file was removed."""
-        return not self._has_socket() and is_abandoned(self._listen)
+        return not self._still_owns_socket_file() and is_abandoned(self._listen)
 
-    def _has_socket(self) -> bool:
+    def _still_owns_socket_file(self) -> bool:
         with suppress(OSError):
             return self._listen.stat().st_ino == self._inode
         return False
@@ -107,11 +107,11 @@ class Guard:
 
     def check_engine(self) -> None:
         """Log it if the engine does not answer, without waiting for a bridge's request."""
-        self._threads.submit(self._request_version)
+        self._threads.submit(self._request_engine_version)
 
-    def _request_version(self) -> None:
+    def _request_engine_version(self) -> None:
         with closing(GuardEngineConnection(self._engine)) as engine:
-            self._answer(engine, VERSION.method, VERSION.path, b"")
+            self._answer_request(engine, VERSION.method, VERSION.path, b"")
 
     def stop(self) -> None:
         """Finish the requests in flight. The socket's file stays: it may be a successor's."""
@@ -128,7 +128,9 @@ class Guard:
         loop = asyncio.get_running_loop()
         with closing(GuardEngineConnection(self._engine)) as engine:
             request = engine, scope["method"], target, content
-            status, result = await loop.run_in_executor(self._threads, self._answer, *request)
+            status, result = await loop.run_in_executor(
+                self._threads, self._answer_request, *request
+            )
             headers = {
                 "Content-Type": "application/json",
                 "Api-Version": engine.api_version,
@@ -141,7 +143,7 @@ class Guard:
                 result = b""
             await send({"type": "http.response.body", "body": result})
 
-    def _answer(
+    def _answer_request(
         self, engine: GuardEngineConnection, method: str, target: str, content: bytes
     ) -> tuple[int, bytes | Iterator[Any]]:
         status: int
@@ -169,8 +171,10 @@ class Guard:
             logger().error(Event.UNEXPECTED_ERROR, error=describe_traceback(error))
             status, message = HTTPStatus.INTERNAL_SERVER_ERROR, "the guard failed; see its log"
         else:
-            return HTTPStatus.OK, result if isinstance(result, Iterator) else _line(result)
-        return status, _line({"message": message})
+            return HTTPStatus.OK, result if isinstance(result, Iterator) else _encode_json_line(
+                result
+            )
+        return status, _encode_json_line({"message": message})
 
     def _log_engine_error(self, error: EngineError, path: str, writes: list[AllowedWrite]) -> None:
         for write in writes:
@@ -198,7 +202,13 @@ class Guard:
                     await asyncio.wait([reading], timeout=0.5)
                 if (each := reading.result()) is None:
                     return
-                await send({"type": "http.response.body", "body": _line(each), "more_body": True})
+                await send(
+                    {
+                        "type": "http.response.body",
+                        "body": _encode_json_line(each),
+                        "more_body": True,
+                    }
+                )
         finally:
             hangup.cancel()
             engine.interrupt()
@@ -217,5 +227,5 @@ async def _body(receive: Receive) -> bytes | None:
             return bytes(content)
 
 
-def _line(value: object) -> bytes:
+def _encode_json_line(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode() + b"\n"

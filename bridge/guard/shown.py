@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from bridge.model.stored.alias import foreign_labels
-from bridge.model.stored.copies import read_copy, write_copy
+from bridge.model.stored.alias import labels_of_other_tools
+from bridge.model.stored.copies import read_label_copy, write_label_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import (
     FINGERPRINT,
@@ -55,19 +55,19 @@ def bridge_labels(labels: Mapping[str, str] | None) -> dict[str, str]:
     return {key: value for key, value in (labels or {}).items() if key.startswith(PREFIX)}
 
 
-def _allow_keys(*keys: str) -> Json:
+def _allowlist_of_keys(*keys: str) -> Json:
     return dict.fromkeys(keys, True)
 
 
-def _with_stack(labels: Mapping[str, str]) -> dict[str, str]:
+def _bridge_and_stack_labels(labels: Mapping[str, str]) -> dict[str, str]:
     return bridge_labels(labels) | (
         {STACK_LABEL: labels[STACK_LABEL]} if STACK_LABEL in labels else {}
     )
 
 
-def _with_job_starter_labels(labels: Mapping[str, str]) -> dict[str, str]:
+def _bridge_stack_and_cronjob_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the bridges' labels, and those that say what starts a job."""
-    return _with_stack(labels) | (
+    return _bridge_and_stack_labels(labels) | (
         {CRONJOB_LABEL: labels[CRONJOB_LABEL]} if CRONJOB_LABEL in labels else {}
     )
 
@@ -77,58 +77,64 @@ def _redacted_health_test(test: list[str]) -> list[str]:
     return test[:1] if test[:1] in ([], ["NONE"]) else ["CMD"]
 
 
-def _task_spec(spec: Json) -> Json:
+def _visible_task_spec(spec: Json) -> Json:
     """Show a task's secrets, and a fingerprint that tells one release from another."""
     return {
-        **filter_fields(spec, _REFERENCES | _allow_keys("ForceUpdate")),
+        **filter_fields(spec, _REFERENCES | _allowlist_of_keys("ForceUpdate")),
         TEMPLATE_HASH_KEY: release_hash(spec),  # for bridges up to 0.6.0
         UNFORCED_TEMPLATE_HASH_KEY: release_hash_ignoring_force(spec),
     }
 
 
-_OBJECT = _allow_keys("ID", "Version", "CreatedAt", "UpdatedAt")
-_REFERENCES = {"ContainerSpec": _allow_keys("Secrets")}
+_OBJECT = _allowlist_of_keys("ID", "Version", "CreatedAt", "UpdatedAt")
+_REFERENCES = {"ContainerSpec": _allowlist_of_keys("Secrets")}
 
-VERSION = _allow_keys("Version", "ApiVersion")
-CREATED = _allow_keys("ID")
+VERSION = _allowlist_of_keys("Version", "ApiVersion")
+CREATED = _allowlist_of_keys("ID")
 CONFIG = _OBJECT | {"Spec": {"Name": True, "Labels": bridge_labels}}
-EVENT = _allow_keys("Type", "Action") | {"Actor": {"ID": True, "Attributes": _allow_keys("name")}}
+EVENT = _allowlist_of_keys("Type", "Action") | {
+    "Actor": {"ID": True, "Attributes": _allowlist_of_keys("name")}
+}
 NODE = _OBJECT | {
     "Spec": True,
-    "Description": _allow_keys("Hostname", "Platform", "Resources", "Engine", "CSIInfo"),
-    "Status": _allow_keys("State"),
-    "ManagerStatus": _allow_keys("Leader", "Reachability"),
+    "Description": _allowlist_of_keys("Hostname", "Platform", "Resources", "Engine", "CSIInfo"),
+    "Status": _allowlist_of_keys("State"),
+    "ManagerStatus": _allowlist_of_keys("Leader", "Reachability"),
 }
 TASK = _OBJECT | {
-    **_allow_keys("ServiceID", "NodeID", "Slot", "DesiredState"),
-    "Spec": _task_spec,
+    **_allowlist_of_keys("ServiceID", "NodeID", "Slot", "DesiredState"),
+    "Spec": _visible_task_spec,
     "Status": {
-        **_allow_keys("State", "Timestamp"),
+        **_allowlist_of_keys("State", "Timestamp"),
         "Err": mask_engine_text,
-        "ContainerStatus": _allow_keys("ContainerID", "ExitCode"),
+        "ContainerStatus": _allowlist_of_keys("ContainerID", "ExitCode"),
     },
 }
 _SECRET = _OBJECT | {
-    "Spec": {"Name": True, "Labels": _with_stack, "Templating": _allow_keys("Name")}
+    "Spec": {
+        "Name": True,
+        "Labels": _bridge_and_stack_labels,
+        "Templating": _allowlist_of_keys("Name"),
+    }
 }
 _SERVICE = _OBJECT | {
     "Spec": {
-        **_allow_keys("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
-        "Labels": _with_job_starter_labels,
+        **_allowlist_of_keys("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
+        "Labels": _bridge_stack_and_cronjob_labels,
         "TaskTemplate": {
-            **_allow_keys("RestartPolicy", "ForceUpdate"),
-            "Placement": _allow_keys("Constraints"),
+            **_allowlist_of_keys("RestartPolicy", "ForceUpdate"),
+            "Placement": _allowlist_of_keys("Constraints"),
             "ContainerSpec": {
-                **_allow_keys("Secrets", "StopGracePeriod"),
+                **_allowlist_of_keys("Secrets", "StopGracePeriod"),
                 "Healthcheck": {
                     "Test": _redacted_health_test,
-                    **_allow_keys(*TIMINGS, "StartPeriod"),
+                    **_allowlist_of_keys(*TIMINGS, "StartPeriod"),
                 },
             },
         },
     },
-    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _allow_keys("ForceUpdate")},
-    "UpdateStatus": _allow_keys("State", "StartedAt", "CompletedAt")
+    "PreviousSpec": {"Mode": True, "TaskTemplate": _REFERENCES | _allowlist_of_keys("ForceUpdate")},
+    "UpdateStatus": _allowlist_of_keys("State", "StartedAt", "CompletedAt")
     | {"Message": mask_engine_text},
     "ServiceStatus": True,
 }
@@ -162,21 +168,23 @@ def visible_secret(raw: Json, instance: str) -> Json:
     if labels.get(INSTANCE) != instance:
         _hide_from_other_instances(labels)
     elif ALIAS_OF in labels:
-        labels |= foreign_labels(raw["Spec"]["Labels"])
+        labels |= labels_of_other_tools(raw["Spec"]["Labels"])
     return visible
 
 
 def _hide_from_other_instances(labels: dict[str, str]) -> None:
-    labels |= _digests(labels)
+    labels |= _hashed_lease_and_accessor_labels(labels)
     for label in [label for label in labels if label.startswith((COPY, FOREIGN_LABELS))]:
         text = labels.pop(label)
-        if label.startswith(COPY) and (copy := read_copy("", text)):
-            labels[label] = write_copy(
-                replace(copy, labels={**copy.labels, **_digests(copy.labels)})
+        if label.startswith(COPY) and (copy := read_label_copy("", text)):
+            labels[label] = write_label_copy(
+                replace(
+                    copy, labels={**copy.labels, **_hashed_lease_and_accessor_labels(copy.labels)}
+                )
             )
 
 
-def _digests(labels: Mapping[str, str]) -> dict[str, str]:
+def _hashed_lease_and_accessor_labels(labels: Mapping[str, str]) -> dict[str, str]:
     return {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}
 
 

@@ -20,7 +20,7 @@ SUMMARY_PERIOD = 3600.0
 
 
 @dataclass(kw_only=True, slots=True)
-class _Renewals:
+class _UnloggedLeaseRenewals:
     """A series of equal renewals that has no line yet."""
 
     write: AllowedWrite
@@ -40,23 +40,25 @@ class WriteLog:
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._lock = threading.RLock()
-        self._renewals: _Renewals | None = None
+        self._renewals: _UnloggedLeaseRenewals | None = None
 
     def record(self, write: AllowedWrite, path: str) -> None:
         """Log a write at once, or count it if it is a plain renewal."""
         with self._lock:
-            if self._interrupts_renewals(write):
+            if self._ends_series_of_lease_renewals(write):
                 self.flush()
             if not write.is_renewal:
-                _log(write, path=path)
+                _log_allowed_write(write, path=path)
                 return
             if self._renewals is None:
                 since = timestamp(time.time())
                 due = self._clock() + SUMMARY_PERIOD
-                self._renewals = _Renewals(write=write, path=path, since=since, due=due)
+                self._renewals = _UnloggedLeaseRenewals(
+                    write=write, path=path, since=since, due=due
+                )
             self._renewals.count += 1
 
-    def _interrupts_renewals(self, write: AllowedWrite) -> bool:
+    def _ends_series_of_lease_renewals(self, write: AllowedWrite) -> bool:
         if self._renewals is None or write == self._renewals.write:
             return False
         return write.is_renewal or write.object == self._renewals.write.object
@@ -73,10 +75,12 @@ class WriteLog:
             if renewals := self._renewals:
                 self._renewals = None
                 message = f"renewals of the leader's lease since {renewals.since}"
-                _log(renewals.write, path=renewals.path, count=renewals.count, message=message)
+                _log_allowed_write(
+                    renewals.write, path=renewals.path, count=renewals.count, message=message
+                )
 
 
-def _log(write: AllowedWrite, **more: object) -> None:
+def _log_allowed_write(write: AllowedWrite, **more: object) -> None:
     fields = {key: str(value) for key, value in asdict(write).items() if value}
     fields.pop("is_renewal", None)
     logger().info(Event.GUARD_ALLOWED, **(fields | more))

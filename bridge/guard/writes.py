@@ -57,27 +57,27 @@ def as_lease_write(
     write: AllowedWrite, before: Mapping[str, str], after: Mapping[str, str]
 ) -> AllowedWrite:
     """Return a write of the leader's lease with its meaning, given the config's labels."""
-    former = _holder(before)
-    holder = _holder(after)
+    former = _read_leader_lease_holder(before)
+    holder = _read_leader_lease_holder(after)
     if holder is None:
         return replace(write, message="no bridge leads")
     write = replace(write, leader=shortened(holder.host, _MAX_HOST))
     if former is None or former.id != holder.id:
         return replace(write, message="a bridge takes the lead")
-    if _without_times(before) != _without_times(after):
+    if _labels_without_renewal_times(before) != _labels_without_renewal_times(after):
         return write
     # All renewals must be equal, although a second one within a second changes no label.
     return replace(write, labels=HOLDER_LABEL, is_renewal=True)
 
 
-def _holder(labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
+def _read_leader_lease_holder(labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
     try:
         return LeaderLeaseHolder.read(labels)
     except (RecursionError, OverflowError):  # the client chooses the JSON
         return None
 
 
-def _without_times(labels: Mapping[str, str]) -> dict[str, object]:
+def _labels_without_renewal_times(labels: Mapping[str, str]) -> dict[str, object]:
     """Return a held lease's labels without the two fields that a renewal refreshes."""
     holder = json.loads(labels[HOLDER_LABEL]) | {"at": None, "watch_period": None}
     return {**labels, HOLDER_LABEL: holder}

@@ -46,7 +46,7 @@ def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout)
         try:
-            connection.connect(_address(instance))
+            connection.connect(_socket_address(instance))
         except OSError:
             return Health(healthy=False, message=f"no bridge of the instance {instance} runs here")
         if not _is_same_user_or_root(connection):
@@ -56,7 +56,7 @@ def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
                 " runs the bridge",
             )
         try:
-            answer = _query(connection, _HEALTH)
+            answer = _send_query(connection, _HEALTH)
             if not answer:
                 return Health(
                     healthy=False,
@@ -87,10 +87,10 @@ def query_vault_snapshot(
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(timeout)
         try:
-            connection.connect(_address(instance))
+            connection.connect(_socket_address(instance))
             if not _is_same_user_or_root(connection):
                 return None
-            return json.loads(_query(connection, _VAULT, *refresh) or "null")
+            return json.loads(_send_query(connection, _VAULT, *refresh) or "null")
         except (OSError, ValueError):
             return None
 
@@ -112,7 +112,7 @@ def serving_queries(
     """
     finished = threading.Event()
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
-        error = _try_listen(listener, instance)
+        error = _listen_or_return_error(listener, instance)
         if error:
             logger().warning(Event.HEALTH_NOT_SERVED, message=error)
 
@@ -120,8 +120,8 @@ def serving_queries(
             while not listener.getsockname():
                 if finished.wait(BIND_RETRY_SECONDS):
                     return
-                _try_listen(listener, instance)
-            _accept(listener, get_health, get_snapshot)
+                _listen_or_return_error(listener, instance)
+            _accept_clients(listener, get_health, get_snapshot)
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
@@ -134,10 +134,10 @@ def serving_queries(
             thread.join(HEALTH_TIMEOUT)
 
 
-def _try_listen(listener: socket.socket, instance: str) -> str:
+def _listen_or_return_error(listener: socket.socket, instance: str) -> str:
     """Bind the socket to an instance's address and listen; return the error, or an empty string."""
     try:
-        listener.bind(_address(instance))
+        listener.bind(_socket_address(instance))
         listener.listen()
     except OSError as error:
         taken = error.errno == errno.EADDRINUSE
@@ -145,7 +145,7 @@ def _try_listen(listener: socket.socket, instance: str) -> str:
     return ""
 
 
-def _accept(
+def _accept_clients(
     listener: socket.socket, get_health: Callable[[], Health], get_snapshot: SnapshotProvider
 ) -> None:
     """Answer each permitted client in a thread of its own, until the socket is closed."""
@@ -155,11 +155,11 @@ def _accept(
         except OSError:
             return
         threading.Thread(
-            target=_answer, args=(connection, get_health, get_snapshot), daemon=True
+            target=_answer_client, args=(connection, get_health, get_snapshot), daemon=True
         ).start()
 
 
-def _answer(
+def _answer_client(
     connection: socket.socket, get_health: Callable[[], Health], get_snapshot: SnapshotProvider
 ) -> None:
     with connection, suppress(OSError, ValueError, TypeError, KeyError):
@@ -177,7 +177,7 @@ def _answer(
         connection.sendall(json.dumps(answer).encode() + b"\n")
 
 
-def _query(connection: socket.socket, *query: str) -> str:
+def _send_query(connection: socket.socket, *query: str) -> str:
     """Send a query and return the whole answer; empty if the other side closes at once.
 
     Raises:
@@ -199,7 +199,7 @@ def _is_same_user_or_root(connection: socket.socket) -> bool:
     return user in (0, os.geteuid())
 
 
-def _address(instance: str) -> str:
+def _socket_address(instance: str) -> str:
     return f"\0vault-bridge-{instance}"
 
 

@@ -71,13 +71,13 @@ class VaultVariables:
             prefer_agent: Whether an agent's address wins, as for ``vault``. It should not if the
                 address is stored, since the agent runs only on this machine.
         """
-        tool = _tool_of(environ)
-        names = _names_read_by(tool, environ)
+        tool = _choose_vault_or_bao(environ)
+        names = _variable_names_read_by_tool(tool, environ)
         if tool == "vault" and _bao_reaches_the_same_server(environ):
-            names |= _bao_names_for_unset_keys(environ)
+            names |= _bao_variables_filling_unset_settings(environ)
         if prefer_agent and environ.get(names.get("AGENT_ADDR", "")):
             names.pop("ADDR", None)
-        return cls._of(environ, tool, names)
+        return cls._from_variable_names(environ, tool, names)
 
     @classmethod
     def of_bridge(cls, environ: Mapping[str, str], *, has_address: bool) -> VaultVariables:
@@ -86,11 +86,17 @@ class VaultVariables:
         ``BAO_`` variables count only if one of them gives the address. Otherwise a stray one would
         move a working configuration to another namespace, and so to other secrets.
         """
-        tool = "vault" if has_address or environ.get("VAULT_AGENT_ADDR") else _tool_of(environ)
-        return cls._of(environ, tool, _names_read_by(tool, environ))
+        tool = (
+            "vault"
+            if has_address or environ.get("VAULT_AGENT_ADDR")
+            else _choose_vault_or_bao(environ)
+        )
+        return cls._from_variable_names(environ, tool, _variable_names_read_by_tool(tool, environ))
 
     @classmethod
-    def _of(cls, environ: Mapping[str, str], tool: str, names: dict[str, str]) -> VaultVariables:
+    def _from_variable_names(
+        cls, environ: Mapping[str, str], tool: str, names: dict[str, str]
+    ) -> VaultVariables:
         addresses = [names[n] for n in _SETTINGS["address"] if environ.get(names.get(n, ""))]
         return cls(environ, tool, names, addresses[1] if addresses[1:] else None)
 
@@ -122,14 +128,14 @@ class VaultVariables:
             yield f"${self.unused_address} is ignored: ${self.variable_for('address')} is set"
         for key, names in _SUPPORTED.items():
             if key not in answered:
-                yield from self._other_tool_warnings(names)
+                yield from self._warnings_for_other_cli_variables(names)
         for name, (key, remedy) in _UNSUPPORTED.items():
             for variable in (f"VAULT_{name}", f"BAO_{name}"):
                 is_on = self.environ.get(variable, "").lower() not in _OFF
                 if is_on and key not in answered:
                     yield f"${variable} is ignored: {remedy}"
 
-    def _other_tool_warnings(self, names: tuple[str, ...]) -> Iterator[str]:
+    def _warnings_for_other_cli_variables(self, names: tuple[str, ...]) -> Iterator[str]:
         for name in names:
             if self.tool == "vault":
                 variable = f"BAO_{name}"
@@ -155,7 +161,7 @@ def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
     # An absent address gets the same advice as an invalid one.
     for key, text in ({"address": ""} | variables.settings).items():
         try:
-            values[key] = _READERS.get(key, _file)(_utf8(text))
+            values[key] = _READERS.get(key, _absolute_file_path)(_require_utf8(text))
         except ValueError as error:
             variable = variables.variable_for(key) or "VAULT_ADDR"
             problems.append(ConfigProblem(f"${variable}", 0, "", str(error)))
@@ -173,11 +179,11 @@ _READERS: dict[str, Callable[[str], str]] = {
 """The validators of the keys that name no file, as in the configuration."""
 
 
-def _file(path: str) -> str:
+def _absolute_file_path(path: str) -> str:
     return in_folder(Path.cwd(), path)
 
 
-def _utf8(text: str) -> str:
+def _require_utf8(text: str) -> str:
     try:
         text.encode()
     except UnicodeError:
@@ -190,7 +196,7 @@ def has_bao_token(environ: Mapping[str, str]) -> bool:
     return bool(environ.get("BAO_TOKEN") or environ.get("BAO_TOKEN_PATH"))
 
 
-def _tool_of(environ: Mapping[str, str]) -> str:
+def _choose_vault_or_bao(environ: Mapping[str, str]) -> str:
     """Return the command whose settings apply, so that no token goes to the other one's server."""
     if environ.get("VAULT_ADDR"):
         return "vault"
@@ -201,7 +207,7 @@ def _tool_of(environ: Mapping[str, str]) -> str:
     return "bao"
 
 
-def _names_read_by(tool: str, environ: Mapping[str, str]) -> dict[str, str]:
+def _variable_names_read_by_tool(tool: str, environ: Mapping[str, str]) -> dict[str, str]:
     names = {}
     for name in (name for each in _SUPPORTED.values() for name in each):
         if tool == "bao" and f"BAO_{name}" in environ:  # even an empty one
@@ -221,7 +227,7 @@ def _bao_reaches_the_same_server(environ: Mapping[str, str]) -> bool:
     return True
 
 
-def _bao_names_for_unset_keys(environ: Mapping[str, str]) -> dict[str, str]:
+def _bao_variables_filling_unset_settings(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the ``BAO_`` variables that a user of ``bao`` has set beside ``VAULT_ADDR``."""
     names: dict[str, str] = {}
     for key, candidates in _SETTINGS.items():

@@ -46,11 +46,11 @@ from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import PREFIX
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.processes import (
+    boot_and_pid_namespace_of,
     has_exited,
-    namespace_of,
     this_container,
     this_host,
-    this_process,
+    unique_id_of_this_process,
 )
 from bridge.servers.swarm import Swarm
 
@@ -87,7 +87,7 @@ class LeaderLease:
         self._instance = instance
         self._ttl = ttl
         self._clock = clock
-        process, container = this_process(), this_container()
+        process, container = unique_id_of_this_process(), this_container()
         self._me = LeaderLeaseHolder(
             id=uuid.uuid4().hex,
             host=this_host(),
@@ -128,12 +128,12 @@ class LeaderLease:
 
     def is_ours(self) -> bool:
         """Return whether this bridge holds the lease. Sends no request; safe in any thread."""
-        return self._is_younger_than(self._ttl * 2 / 3)
+        return self._was_written_within(self._ttl * 2 / 3)
 
     @property
     def lapsed(self) -> bool:
         """Whether this bridge held the lease, and failed to renew it in time."""
-        return self._sent_at is not None and not self._is_younger_than(self._ttl * 2 / 3)
+        return self._sent_at is not None and not self._was_written_within(self._ttl * 2 / 3)
 
     def take_or_renew_if_due(self) -> bool:
         """Take the lease, or renew it after a third of its duration; return whether it is ours.
@@ -141,14 +141,14 @@ class LeaderLease:
         Raises:
             SwarmError: No usable answer came, and the lease has lapsed or was not ours.
         """
-        if self._is_younger_than(self._ttl / 3):
+        if self._was_written_within(self._ttl / 3):
             return True
         if self.lapsed:
             self._sent_at = None  # it must be taken anew, unless another bridge has it
         try:
-            return self._take() and self._is_younger_than(self._ttl * 2 / 3)
+            return self._take() and self._was_written_within(self._ttl * 2 / 3)
         except SwarmError:
-            if self._is_younger_than(self._ttl * 2 / 3):
+            if self._was_written_within(self._ttl * 2 / 3):
                 return True
             self._sent_at = None
             raise
@@ -167,11 +167,11 @@ class LeaderLease:
         for _ in range(_TRIES):
             if not self._take():
                 return False
-            if self._is_younger_than(self._ttl / 3):
+            if self._was_written_within(self._ttl / 3):
                 return True
         return False
 
-    def _is_younger_than(self, seconds: float) -> bool:
+    def _was_written_within(self, seconds: float) -> bool:
         """Return whether the latest acknowledged write was sent less than ``seconds`` ago."""
         sent_at = self._sent_at  # read once, since another thread may change it
         return sent_at is not None and self._clock() < sent_at + seconds
@@ -201,7 +201,7 @@ class LeaderLease:
         self._sent_at = None
         with contextlib.suppress(SwarmError):
             config = self._swarm.config(lease_config_name(self._instance))
-            holder = _holder(config)
+            holder = _parse_lease_holder(config)
             if config is not None and holder and self.is_held_by(holder):
                 self._swarm.set_config_labels(config, self._labels())
 
@@ -243,7 +243,7 @@ class LeaderLease:
     def _write_if_free(self) -> bool:
         sent_at = self._clock()
         config = self._swarm.config(lease_config_name(self._instance))
-        holder = _holder(config)
+        holder = _parse_lease_holder(config)
         if config is not None and holder and not self._is_free(config, holder):
             self._sent_at, self.other_holder = None, holder
             return False
@@ -283,7 +283,9 @@ class LeaderLease:
         if not holder.container:
             return False
         if holder.container == self._me.container:
-            return namespace_of(holder.process) != namespace_of(self._me.process)
+            return boot_and_pid_namespace_of(holder.process) != boot_and_pid_namespace_of(
+                self._me.process
+            )
         return task_has_finished(self._swarm.tasks(), holder.container)
 
     def _labels(self) -> dict[str, str]:
@@ -298,7 +300,7 @@ def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:
     Raises:
         SwarmUnreachable: The swarm gives no usable answer.
     """
-    holder = _holder(swarm.config(lease_config_name(instance)))
+    holder = _parse_lease_holder(swarm.config(lease_config_name(instance)))
     if holder is None or not holder.is_unexpired(now := time.time()):
         return holder
     exited = has_exited(holder.process)
@@ -307,7 +309,7 @@ def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:
     return replace(holder, ended=exited)
 
 
-def _holder(config: dict[str, Any] | None) -> LeaderLeaseHolder | None:
+def _parse_lease_holder(config: dict[str, Any] | None) -> LeaderLeaseHolder | None:
     return LeaderLeaseHolder.read((config or {}).get("Spec", {}).get("Labels") or {})
 
 

@@ -51,14 +51,14 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.events import Event, EventListener, is_heartbeat
+from bridge.observe.swarm.events import Event, EventListener, is_leader_lease_event
 from bridge.report.log.changes import LifecycleLog
 from bridge.runtime.clock import Clock
-from bridge.runtime.logs import bind_identity, logger
+from bridge.runtime.logs import add_instance_and_bridge_to_logs, logger
 from bridge.runtime.processes import this_account, this_host
 from bridge.runtime.wakeup import Wakeup
-from bridge.servers.label_writes import update_existing_state
-from bridge.servers.rechecks import Rechecks
+from bridge.servers.label_writes import update_state_config_if_exists
+from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -117,9 +117,9 @@ class Loop:
         publish: Callable[[CycleReport], object] | None = None,
         unwritten: PendingEvidence | None = None,
         knowledge: LastSwarmRead | None = None,
-        rechecks: Rechecks | None = None,
+        rechecks: PeriodicLoginChecks | None = None,
     ) -> None:
-        bind_identity(configuration.desired.instance, this_host())
+        add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
         log = logger()
         self._desired = configuration.desired
         self._docker = configuration.settings.docker
@@ -238,7 +238,7 @@ class Loop:
         self._cannot_lead_reason = "" if leads else self._reconciler.stand_by()
         return self.step() if leads else None
 
-    def pause_after(self, step: CycleResult | None, end: float | None = None) -> float:
+    def seconds_until_next_cycle(self, step: CycleResult | None, end: float | None = None) -> float:
         """Return the seconds until the next cycle is due.
 
         Args:
@@ -258,6 +258,8 @@ class Loop:
             login=self._wiring.vault.seconds_until_renewal,
             left=None if end is None else end - self._clock.boot(),
         )
+
+    pause_after = seconds_until_next_cycle  # released name
 
     # --- many cycles -----------------------------------------------------------------------------
 
@@ -297,7 +299,7 @@ class Loop:
         if step is not None:
             self._failures = 0
             self._lifecycle.record_successful_cycle()
-        pause = self.pause_after(step)
+        pause = self.seconds_until_next_cycle(step)
         self._heartbeat.record_cycle(
             pause, self.leader, step.world if step else None, self._cannot_lead_reason
         )
@@ -371,43 +373,47 @@ class Loop:
         deadline = began + timeout if timeout is not None else None
         selection = SecretSelection(self._desired, names)
         if not selection.are_all_configured:
-            _require_known(selection, *self.plan())  # before a rollout is started and abandoned
+            # before a rollout is started and abandoned
+            _require_known_secret_names(selection, *self.plan())
         if reviewed:
-            self._restrict_to_reviewed(reviewed)
+            self._restrict_to_reviewed_plan(reviewed)
         with self.listening(), self._reconciler.watching(self._wakeup.wake):
             # Most of a timeout is left for the work that the first decision may find.
-            self._reconciler.defer_next_decision(inf if timeout is None else timeout / 10)
-            step = self._step_again_if_lead_is_lost(vault=True)
+            self._reconciler.let_next_cycle_wait_for_vault(inf if timeout is None else timeout / 10)
+            step = self._run_cycle_retrying_on_lost_lead(vault=True)
             if apply_fields and self._request_file_field_changes(step, names):
-                step = self._step_again_if_lead_is_lost()
+                step = self._run_cycle_retrying_on_lost_lead()
             self._ask_leader_to_read_vault(step)
-            while not (self._is_finished(step, selection) or self._cancellation.is_stop_requested):
+            while not (
+                self._is_sync_finished(step, selection) or self._cancellation.is_stop_requested
+            ):
                 self._require_same_configuration(step)
                 if progress:
                     progress(self._cycle_report(step, began))
                 if deadline is not None and self._clock.boot() >= deadline:
                     break
-                self._wait_for_first_read(step, deadline)
-                self._pause(self.pause_after(step, deadline))
+                self._wait_for_unread_vault_paths(step, deadline)
+                self._pause(self.seconds_until_next_cycle(step, deadline))
                 began = self._clock.boot()
                 with suppress(Cancelled):
-                    step = self._step_with_retry_while_unreachable(deadline)
+                    step = self._run_cycle_retrying_if_unreachable(deadline)
         if progress:
             progress(self._cycle_report(step, began))
-        _require_known(selection, step.world, step.plan)  # its tree may have been unreadable
-        return step.plan, self._is_finished(step, selection)
+        # its tree may have been unreadable
+        _require_known_secret_names(selection, step.world, step.plan)
+        return step.plan, self._is_sync_finished(step, selection)
 
-    def _is_finished(self, step: CycleResult, selection: SecretSelection) -> bool:
+    def _is_sync_finished(self, step: CycleResult, selection: SecretSelection) -> bool:
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
-    def _wait_for_first_read(self, step: CycleResult, deadline: float | None) -> None:
+    def _wait_for_unread_vault_paths(self, step: CycleResult, deadline: float | None) -> None:
         """If the plan has no work, wait until every Vault path was read once, and run no cycles.
 
         The wait ends when a cycle is due for another reason, such as a renewal or the deadline.
         """
         if not (step.plan.chains or step.plan.rolling):
             idle = replace(step, plan=replace(step.plan, holds=()))
-            self._reconciler.wait_for_vault(self.pause_after(idle, deadline))
+            self._reconciler.wait_for_vault(self.seconds_until_next_cycle(idle, deadline))
 
     def _ask_leader_to_read_vault(self, step: CycleResult) -> None:
         """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
@@ -415,7 +421,7 @@ class Loop:
             labels = [source_label(source) for source in step.world.vault.paths]
             query_vault_snapshot(self._desired.instance, labels, LEADER_REFRESH_TIMEOUT)
 
-    def _restrict_to_reviewed(self, reviewed: PlanFile) -> None:
+    def _restrict_to_reviewed_plan(self, reviewed: PlanFile) -> None:
         """Verify that the reviewed plan matches the due changes, and allow no others from now on.
 
         Raises ``PlanDiffers``. This bridge becomes the leader before it reads the servers, so that
@@ -466,11 +472,11 @@ class Loop:
         self._require_same_configuration(step)
         request = FileFieldsRequest(timestamp(self._clock()), by=this_account()).write()
         labels = {f"{FIELDS}{name}": request for name in names}
-        update_existing_state(self._wiring.swarm, self._desired.instance, labels, {})
+        update_state_config_if_exists(self._wiring.swarm, self._desired.instance, labels, {})
         self._reconciler.swarm_cache.invalidate_all()  # the write's event may miss the next cycle
         return True
 
-    def _step_again_if_lead_is_lost(self, *, vault: bool = False) -> CycleResult:
+    def _run_cycle_retrying_on_lost_lead(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle, and start it again if the leader's lease is lost midway.
 
         Raises ``Cancelled`` after a stop request.
@@ -482,7 +488,7 @@ class Loop:
                 if self._cancellation.is_stop_requested:
                     raise
 
-    def _step_with_retry_while_unreachable(self, deadline: float | None) -> CycleResult:
+    def _run_cycle_retrying_if_unreachable(self, deadline: float | None) -> CycleResult:
         """Run one cycle, and retry while the swarm does not answer.
 
         It retries for ``SWARM_ELECTION_TIMEOUT`` seconds.
@@ -492,7 +498,7 @@ class Loop:
         )
         while True:
             try:
-                step = self._step_again_if_lead_is_lost()
+                step = self._run_cycle_retrying_on_lost_lead()
             except ELECTION_ERRORS as error:
                 if self._clock.boot() >= retry_until:
                     raise
@@ -523,16 +529,16 @@ class Loop:
         """Listen to the swarm's events in the background."""
         follower = self._reconciler.swarm_cache
         listener = EventListener(
-            lambda: Swarm(self._docker), self._wakeup, self._is_relevant, follower
+            lambda: Swarm(self._docker), self._wakeup, self._should_event_wake_loop, follower
         )
         return listener.listening()
 
-    def _is_relevant(self, event: Event) -> bool:
+    def _should_event_wake_loop(self, event: Event) -> bool:
         """Return whether an event should wake the loop; the leader's own heartbeats do not."""
-        return not (self.leads and is_heartbeat(event, self._desired.instance))
+        return not (self.leads and is_leader_lease_event(event, self._desired.instance))
 
 
-def _require_known(selection: SecretSelection, world: World, plan: Plan) -> None:
+def _require_known_secret_names(selection: SecretSelection, world: World, plan: Plan) -> None:
     """Raise ``UnknownSecret`` if the user has named a secret that the bridge does not know."""
     for name in selection.unknown_names(plan, world):
         similar = closest_name(name, (condition.name for condition in plan.conditions))

@@ -23,7 +23,7 @@ from functools import partial
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.lifetimes import last_known_validity
+from bridge.decide.credentials.lifetimes import last_known_credential_lifetimes
 from bridge.decide.credentials.outage import (
     credential_status_in_outage,
     next_lookup_at,
@@ -31,7 +31,7 @@ from bridge.decide.credentials.outage import (
     versions_to_keep_alive,
 )
 from bridge.decide.credentials.remembered_expiry import remembered_expiry
-from bridge.decide.credentials.stage import first_missed_times
+from bridge.decide.credentials.stage import times_leases_were_first_missing
 from bridge.errors import Cancelled, VaultError
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import CredentialStep, TendGeneration
@@ -52,7 +52,7 @@ from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.vault import Vault
-from bridge.servers.vault.background import BackgroundWrites, StillRunning
+from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
 from bridge.sources.units import ReadUnits
 
 CHECK_INTERVAL = 0.5
@@ -115,7 +115,7 @@ class OutageLeaseRenewer:
 
         Vault is not asked.
         """
-        context = self._context()
+        context = self._build_decision_context()
         credentials = tuple(
             credential_status_in_outage(version, context) for version in self._versions
         )
@@ -126,7 +126,7 @@ class OutageLeaseRenewer:
         self._vault.renew_token_if_due()
         for action, finish in self._writes.finished():
             if isinstance(action, TendGeneration):
-                self._attempt(action, finish)
+                self._attempt_and_log_renewal(action, finish)
         for version in self._versions:
             if self._clock() < self._next_lookup_at.get(version.id, 0.0):
                 continue
@@ -138,13 +138,13 @@ class OutageLeaseRenewer:
         # The lookup comes right before the renewal: it shows whether a leader has shortened it.
         self._read_role(version)
         self._look_up_lease(version)
-        chains = renewals_in_outage(version, self._context()).chains
+        chains = renewals_in_outage(version, self._build_decision_context()).chains
         for (action,) in chains:
             if isinstance(action, TendGeneration) and not self._writes.blocks(action):
-                self._attempt(action, partial(self._send_renewal, action, version))
+                self._attempt_and_log_renewal(action, partial(self._send_renewal, action, version))
         if chains:
             self._look_up_lease(version)
-        self._next_lookup_at[version.id] = next_lookup_at(version, self._context())
+        self._next_lookup_at[version.id] = next_lookup_at(version, self._build_decision_context())
 
     def _send_renewal(self, action: TendGeneration, version: SecretVersion) -> Outcome:
         leases, leased = self._writes.session.leases, version.leased
@@ -155,10 +155,12 @@ class OutageLeaseRenewer:
             write = partial(leases.renew_token, leased.accessor)
         return self._writes.run(action, write, lambda _: Outcome(action, Result.DONE))
 
-    def _attempt(self, action: TendGeneration, operation: Callable[[], Outcome]) -> None:
+    def _attempt_and_log_renewal(
+        self, action: TendGeneration, operation: Callable[[], Outcome]
+    ) -> None:
         try:
             self._action_log.log_action(operation())
-        except StillRunning:
+        except WriteStillRunning:
             pass  # a later round gets the result
         except VaultError as error:
             self._action_log.log_action(Outcome(action, Result.FAILED, str(error)))
@@ -179,12 +181,13 @@ class OutageLeaseRenewer:
             self._update_memory()
 
     def _update_memory(self) -> None:
-        context = self._context()
+        context = self._build_decision_context()
         self._memory = Memory(
-            vanished=first_missed_times(context), lives=last_known_validity(context)
+            vanished=times_leases_were_first_missing(context),
+            lives=last_known_credential_lifetimes(context),
         )
 
-    def _context(self) -> Context:
+    def _build_decision_context(self) -> Context:
         now = self._clock()
         view = VaultView(as_of=now, paths=self._roles, generations=self._generations)
         return Context(self._desired, World(view, self._swarm), self._memory, now)
@@ -218,17 +221,17 @@ class SwarmOutageMonitor:
         """The read of the swarm that the thread works from, and its latest report of the outage."""
 
     @property
-    def standby_needs_reads(self) -> bool:
+    def must_standby_read_swarm(self) -> bool:
         """Whether a standby must read the swarm, to know which leases to renew in an outage.
 
         That is so if there are leased credentials, or may be.
         """
         last_read = self._last_swarm_read.last_read
-        if last_read is None or self._is_any_leased():
+        if last_read is None or self._is_any_secret_leased():
             return True
         return bool(versions_to_keep_alive(last_read, self._desired.instance))
 
-    needs_reads = standby_needs_reads  # released name
+    needs_reads = must_standby_read_swarm  # released name
 
     def record_read(self, last_read: LastRead) -> None:
         """Record a read of the swarm, which ends an outage."""
@@ -266,7 +269,7 @@ class SwarmOutageMonitor:
         last_read, state = self._last_swarm_read.last_read, self._state
         if last_read is None:
             unknown = Outage(since=since + self._clock.boot_offset, informed=False)
-            return unknown if self._is_any_leased() else None
+            return unknown if self._is_any_secret_leased() else None
         if state is None or state[0] is not last_read or not state[1].credentials:
             return None
         return state[1]
@@ -279,14 +282,16 @@ class SwarmOutageMonitor:
         """
         stop, finished = Cancellation(), threading.Event()
         arguments = (vault, stop.for_background_thread(), finished)
-        threading.Thread(target=self._run, args=arguments, name="outage", daemon=True).start()
+        threading.Thread(
+            target=self._watch_for_outages, args=arguments, name="outage", daemon=True
+        ).start()
         try:
             yield
         finally:
             stop.cancel()
             finished.set()
 
-    def _is_any_leased(self) -> bool:
+    def _is_any_secret_leased(self) -> bool:
         return any(secret.leased or secret.content.lease for secret in self._desired.secrets)
 
     def _unreachable_since(self, timeout: float) -> float | None:
@@ -309,7 +314,9 @@ class SwarmOutageMonitor:
             self._log.warning(Event.KEEPING_LEASES, message=describe_outage(outage))
         self._is_logged = outage is not None
 
-    def _run(self, vault: Vault, stop: Cancellation, finished: threading.Event) -> None:
+    def _watch_for_outages(
+        self, vault: Vault, stop: Cancellation, finished: threading.Event
+    ) -> None:
         has_crashed = False
         while not finished.wait(CHECK_INTERVAL):
             last_read, since = (
@@ -323,7 +330,7 @@ class SwarmOutageMonitor:
             session = vault.for_thread(stop)
             try:
                 with suppress(Cancelled):
-                    self._renew_until_read(last_read, since, session, stop)
+                    self._renew_until_swarm_answers(last_read, since, session, stop)
             except Exception as error:  # noqa: BLE001 - leases must survive any error
                 if not has_crashed:
                     self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
@@ -331,7 +338,7 @@ class SwarmOutageMonitor:
             finally:
                 session.disconnect()
 
-    def _renew_until_read(
+    def _renew_until_swarm_answers(
         self, last_read: LastRead, since: float, vault: Vault, stop: Cancellation
     ) -> None:
         """Renew the leases in ``last_read`` until the swarm answers again. Raises ``Cancelled``."""

@@ -38,19 +38,22 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.inputs.resolve import Resolved, resolve
+from bridge.decide.inputs.resolve import ResolvedConfiguration, resolve_trees_and_labels
 from bridge.decide.inputs.written_together import related_paths_to_read
-from bridge.decide.next_cycle.cadence import full_decision_interval, full_read_pause
+from bridge.decide.next_cycle.cadence import (
+    seconds_between_full_swarm_reads,
+    seconds_between_uncached_decisions,
+)
 from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.loop.watch import Observer
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory, Outcome
 from bridge.model.cycle.plan import (
     Plan,
-    needs_fresh_read,
-    needs_full_read,
-    paths_to_confirm,
-    without_postponed,
+    needs_fresh_swarm_read,
+    needs_read_of_whole_swarm,
+    vault_paths_to_read_again,
+    without_postponable_actions,
 )
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
@@ -68,16 +71,16 @@ class PlannedCycle:
             read of the whole swarm.
     """
 
-    resolved: Resolved
+    resolved: ResolvedConfiguration
     world: World
     plan: Plan
     has_full_read: bool
     postpones: bool
 
     @property
-    def due_plan(self) -> Plan:
+    def plan_without_postponed_actions(self) -> Plan:
         """The plan without the actions that are postponed to a later cycle."""
-        return without_postponed(self.plan) if self.postpones else self.plan
+        return without_postponable_actions(self.plan) if self.postpones else self.plan
 
 
 class CyclePlanner:
@@ -96,17 +99,21 @@ class CyclePlanner:
         self._planner.clear_cache()
         self._reuse_until = None
 
-    def decide(self, resolved: Resolved, world: World, memory: Memory) -> PlannedCycle:
+    def decide(self, resolved: ResolvedConfiguration, world: World, memory: Memory) -> PlannedCycle:
         """Return the plan for ``world``, reusing cached results for what has not changed."""
         swarm, now = self._observer.swarm, self._clock.boot()
         if swarm.is_whole and self._reuse_until is not None and now >= self._reuse_until:
             self.clear_cache()  # a result that was reused by mistake does not last
         has_full_read = swarm.is_whole or swarm.has_fresh_full_read
-        pause = full_read_pause(swarm.full_read_took, self._planner.queued_service_count)
+        pause = seconds_between_full_swarm_reads(
+            swarm.full_read_took, self._planner.queued_service_count
+        )
         postpones = not has_full_read and now < self._read_for_writes_at + pause
         plan = self._planner.decide(resolved, world, memory, self._clock(), postpones=postpones)
         if self._reuse_until is None:
-            self._reuse_until = now + full_decision_interval(took=self._clock.boot() - now)
+            self._reuse_until = now + seconds_between_uncached_decisions(
+                took=self._clock.boot() - now
+            )
         return PlannedCycle(
             resolved=resolved,
             world=world,
@@ -121,9 +128,9 @@ class CyclePlanner:
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        return self._decide_on(self._observer.swarm.read_all(), cycle, memory)
+        return self._decide_with_new_swarm_view(self._observer.swarm.read_all(), cycle, memory)
 
-    def confirm_before_writes(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
+    def reread_inputs_before_writes(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
         """Read again the objects and paths that the due writes depend on; return the updated plan.
 
         If a read shows a change, the cycle is decided again. That repeats until every due write is
@@ -135,23 +142,23 @@ class CyclePlanner:
         read_ids: set[str] | None = None
         read_paths: set[Source] = set()
         while True:
-            due = cycle.due_plan
-            if needs_full_read(due) and not cycle.has_full_read:
+            due = cycle.plan_without_postponed_actions
+            if needs_read_of_whole_swarm(due) and not cycle.has_full_read:
                 cycle = self.decide_after_full_read(cycle, memory)
             elif (ids := self._ids_to_read_again(due, read_ids)) is not None:
                 read_ids = ids | (read_ids or set())
                 swarm = self._observer.swarm.read_again(ids)
                 if swarm is not cycle.world.swarm:
-                    cycle = self._decide_on(swarm, cycle, memory)
-            elif (world := self._with_paths_read(cycle, memory, read_paths)) is not cycle.world:
+                    cycle = self._decide_with_new_swarm_view(swarm, cycle, memory)
+            elif (world := self._reread_vault_paths(cycle, memory, read_paths)) is not cycle.world:
                 cycle = self.decide(cycle.resolved, world, memory)
             else:
                 break
-        if needs_full_read(due):
+        if needs_read_of_whole_swarm(due):
             self._read_for_writes_at = self._clock.boot()
         return cycle
 
-    def _with_paths_read(
+    def _reread_vault_paths(
         self, cycle: PlannedCycle, memory: Memory, read_paths: set[Source]
     ) -> World:
         """Read again the Vault paths that the due writes depend on; return the updated world.
@@ -162,13 +169,13 @@ class CyclePlanner:
         The latest poll may be minutes old. A version may be destroyed by now (I15), or another
         secret of its service may have changed with it.
         """
-        due, world = cycle.due_plan, cycle.world
+        due, world = cycle.plan_without_postponed_actions, cycle.world
         others = related_paths_to_read(
             due, Context(cycle.resolved.desired, world, memory, self._clock())
         )
-        paths = (paths_to_confirm(due, world) | others.paths) - read_paths
+        paths = (vault_paths_to_read_again(due, world) | others.paths) - read_paths
         # the reads above may have found a request
-        paths |= self._observer.take_newly_requested_sources(world.swarm)
+        paths |= self._observer.take_sources_with_new_commands(world.swarm)
         if not paths:
             return world
         read_paths |= paths
@@ -191,14 +198,16 @@ class CyclePlanner:
         Args:
             read_ids: The ids that this cycle has read for its writes; None if it made no such read.
         """
-        chains = [chain for chain in plan.chains if needs_fresh_read(chain)]
+        chains = [chain for chain in plan.chains if needs_fresh_swarm_read(chain)]
         if not chains or self._observer.swarm.is_whole:
             return None
-        ids = self._planner.input_ids_of(chains)
+        ids = self._planner.object_ids_that_actions_depend_on(chains)
         if read_ids is None:
             return ids  # even without any, the state config is read
         return (ids - read_ids) or None
 
-    def _decide_on(self, swarm: SwarmView, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
+    def _decide_with_new_swarm_view(
+        self, swarm: SwarmView, cycle: PlannedCycle, memory: Memory
+    ) -> PlannedCycle:
         world = replace(cycle.world, swarm=swarm)
-        return self.decide(resolve(self._configured, world), world, memory)
+        return self.decide(resolve_trees_and_labels(self._configured, world), world, memory)

@@ -13,10 +13,13 @@ from bridge.config import Configuration
 from bridge.decide.credentials.outage import ids_retired_by
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
-from bridge.decide.status.unchecked import generations_to_precheck, with_unchecked_causes
+from bridge.decide.status.unchecked import (
+    generations_to_precheck,
+    with_reasons_for_skipped_precheck,
+)
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, PendingEvidence
-from bridge.evidence.records import Author
+from bridge.evidence.records import RecordAuthor
 from bridge.leader.lease import read_lease_holder
 from bridge.leader.standby import StandBy
 from bridge.loop.outage import LastSwarmRead, SwarmOutageMonitor
@@ -34,15 +37,15 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
-from bridge.observe.swarm.own_writes import InvalidatingSwarm
-from bridge.observe.vault.requests import read_versions
-from bridge.operate.fresh_read import serve_pending_reads
+from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
+from bridge.observe.vault.requests import read_kv_version_metadata
+from bridge.operate.fresh_read import answer_requests_to_read_vault
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import LifecycleLog, StateLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
-from bridge.servers.label_writes import update_existing_state, write_refusals
+from bridge.servers.label_writes import store_refused_writes, update_state_config_if_exists
 from bridge.servers.vault.background import BackgroundWrites
 
 if TYPE_CHECKING:
@@ -101,8 +104,8 @@ class Reconciler:
         audit = configuration.settings.audit
         self._auditor = Auditor(
             audit,
-            Author(self._desired.instance, this_host()),
-            write_head=self._write_evidence_head,
+            RecordAuthor(self._desired.instance, this_host()),
+            write_head=self._store_end_of_evidence_chain,
             signer=wiring.vault.transit if audit and audit.transit else None,
             log=log,
             clock=clock,
@@ -124,7 +127,7 @@ class Reconciler:
         )
         self._applier = Applier(
             wiring.vault,
-            InvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
+            CacheInvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
             instance=self._desired.instance,
             look=self._observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.fence,
@@ -199,8 +202,8 @@ class Reconciler:
         """
         self._observer.pause()
         self._requests.pause()
-        if self.outages.standby_needs_reads or self._wiring.swarm.silent_since is not None:
-            self._distrust_cache_if_unanswered()
+        if self.outages.must_standby_read_swarm or self._wiring.swarm.silent_since is not None:
+            self._clear_cache_if_swarm_is_silent()
             self.outages.record_read(LastRead(swarm=self._observer.swarm.read_changes()))
         else:
             self.outages.record_success()
@@ -248,13 +251,13 @@ class Reconciler:
     def _plan_from_full_read(self) -> PlannedCycle:
         world, resolved = self._observer.observe(vault=True)
         self._planning.clear_cache()
-        if self._other_leader_has_alias_values():
+        if self._other_bridge_keeps_alias_values():
             # Otherwise a command would forecast a new credential for each value that it lacks.
             values = frozenset(version.docker_name for version in world.swarm.versions)
             self._memory = replace(self._memory, values=values)
         return self._planning.decide(resolved, world, self._memory)
 
-    def _other_leader_has_alias_values(self) -> bool:
+    def _other_bridge_keeps_alias_values(self) -> bool:
         """Return whether another bridge leads, and so keeps the credentials that aliases need.
 
         Vault returns such a credential only once, so only the leader has it, in memory. The result
@@ -280,7 +283,7 @@ class Reconciler:
 
     keep_to = restrict_to_reviewed  # released name
 
-    def defer_next_decision(self, timeout: float) -> None:
+    def let_next_cycle_wait_for_vault(self, timeout: float) -> None:
         """Let the next cycle wait up to ``timeout`` seconds until every Vault path was read once.
 
         It waits before it decides, and only if this bridge leads and the swarm seems idle.
@@ -298,21 +301,21 @@ class Reconciler:
         """
         leads = self.try_to_lead()
         self._adjust_for_clock_jump()
-        self._distrust_cache_if_unanswered()
+        self._clear_cache_if_swarm_is_silent()
         world, resolved = self._observer.observe(vault=vault)
         decide_by, self._decide_by = self._decide_by, None
         if leads and decide_by is not None:
             timeout = min(decide_by - self._clock.boot(), self._wiring.lease.seconds_until_due)
-            world, resolved = self._observer.observe_after_first_read(world, timeout) or (
+            world, resolved = self._observer.observe_once_all_paths_are_read(world, timeout) or (
                 world,
                 resolved,
             )
         cycle = self._planning.decide(resolved, world, self._memory)
         if leads:
-            return self._finish_as_leader(cycle, vault=vault)
-        return self._finish_as_standby(cycle)
+            return self._finish_cycle_as_leader(cycle, vault=vault)
+        return self._finish_cycle_as_standby(cycle)
 
-    def _finish_as_standby(self, cycle: PlannedCycle) -> CycleResult:
+    def _finish_cycle_as_standby(self, cycle: PlannedCycle) -> CycleResult:
         """Finish a cycle in which another bridge leads."""
         cycle = self._with_reviewed_changes_only(cycle)
         self._schedule_reads_and_save_view(cycle, leads=False)
@@ -320,10 +323,10 @@ class Reconciler:
         self._update_memory(cycle, ())
         return CycleResult(cycle.world, cycle.plan, (), self._wiring.lead.leader)
 
-    def _finish_as_leader(self, cycle: PlannedCycle, *, vault: bool) -> CycleResult:
+    def _finish_cycle_as_leader(self, cycle: PlannedCycle, *, vault: bool) -> CycleResult:
         """Finish a cycle in which this bridge leads."""
-        read = partial(read_versions, self._wiring.vault)
-        serve_pending_reads(
+        read = partial(read_kv_version_metadata, self._wiring.vault)
+        answer_requests_to_read_vault(
             self._wiring.swarm,
             cycle.resolved.desired,
             cycle.world,
@@ -333,21 +336,24 @@ class Reconciler:
         )
 
         # A request in Vault may forbid what is planned, as a pause does, so it is answered first.
-        if self._answer_requests(
-            cycle.world, fresh=vault or has_writes_besides_renewals(cycle.due_plan)
+        if self._answer_requests_from_vault(
+            cycle.world,
+            fresh=vault or has_writes_besides_renewals(cycle.plan_without_postponed_actions),
         ):
             cycle = self._planning.decide_after_full_read(cycle, self._memory)
 
         # Events can be lost and polls can be old, so read again what each write rests on.
-        cycle = self._planning.confirm_before_writes(cycle, self._memory)
+        cycle = self._planning.reread_inputs_before_writes(cycle, self._memory)
         cycle = self._with_reviewed_changes_only(cycle)
         self._schedule_reads_and_save_view(cycle, leads=True)
 
         # Publish the problems and begin the evidence. Without evidence, a plan may be held.
         world = cycle.world
         checkable = generations_to_precheck(cycle.resolved.desired, world.swarm)
-        plan = with_unchecked_causes(cycle.plan, self._wiring.rechecks.unchecked(checkable))
-        self._write_problems(plan, world)
+        plan = with_reasons_for_skipped_precheck(
+            cycle.plan, self._wiring.rechecks.unchecked(checkable)
+        )
+        self._store_problems_for_commands(plan, world)
         plan = self._auditor.begin_cycle(world, plan)
         self._state_log.log_changes(plan)
 
@@ -355,11 +361,11 @@ class Reconciler:
         outcomes: tuple[Outcome, ...] = ()
         try:
             self._action_log.set_view(world.swarm)
-            due = replace(cycle, plan=plan).due_plan
+            due = replace(cycle, plan=plan).plan_without_postponed_actions
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             outcomes = self._applier.apply(due, self._must_not_act)
-            self._observer.invalidate_changed(outcomes)
-            self._back_up_new_labels(outcomes)
+            self._observer.invalidate_cache_after_actions(outcomes)
+            self._copy_new_labels_at_once(outcomes)
         finally:
             self._update_memory(cycle, outcomes)
             self._auditor.finish_cycle()
@@ -367,14 +373,14 @@ class Reconciler:
             self._started_services.update(_updated_services(outcomes))
         return CycleResult(world, plan, outcomes)
 
-    def _back_up_new_labels(self, outcomes: Iterable[Outcome]) -> None:
+    def _copy_new_labels_at_once(self, outcomes: Iterable[Outcome]) -> None:
         """Copy versions' labels at once if a credential was issued or a version set aside.
 
         The copies are labels on other Docker secrets, and each cycle updates them. But the next
         cycle may come much later. If no service uses the version, a clean-up could remove its
         Docker secret before then, and only a copy could restore the labels.
         """
-        if any(map(_has_stored_lease_or_quarantine, outcomes)) and not self._must_not_act():
+        if any(map(_did_issue_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
                 self._applier.update_label_copies(
                     self._observer.swarm.read_changes(), self._must_not_act
@@ -386,12 +392,12 @@ class Reconciler:
         If the swarm becomes unreachable, the saved view says which leases to renew.
         """
         self._observer.schedule_reads(cycle.plan, leads=leads)
-        world, retired = cycle.world, ids_retired_by(cycle.due_plan)
+        world, retired = cycle.world, ids_retired_by(cycle.plan_without_postponed_actions)
         self.outages.record_read(
             LastRead(swarm=world.swarm, retired=retired, generations=world.vault.generations)
         )
 
-    def _distrust_cache_if_unanswered(self) -> None:
+    def _clear_cache_if_swarm_is_silent(self) -> None:
         """Make the next read cover the whole swarm if the latest call to Docker got no answer.
 
         A read of only the changed objects may send no request at all, and would hide the outage.
@@ -399,7 +405,7 @@ class Reconciler:
         if self._wiring.swarm.silent_since is not None:
             self.swarm_cache.invalidate_all()
 
-    def _answer_requests(self, world: World, *, fresh: bool) -> bool:
+    def _answer_requests_from_vault(self, world: World, *, fresh: bool) -> bool:
         if self._reviewed:
             return False  # no reviewed plan contains them
 
@@ -411,13 +417,13 @@ class Reconciler:
 
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
 
-    def _write_evidence_head(self, labels: dict[str, str]) -> None:
+    def _store_end_of_evidence_chain(self, labels: dict[str, str]) -> None:
         """Store in the state config where the chain of audit records ends, even during a shutdown.
 
         Otherwise the next bridge would not know the last records.
         """
         with self._wiring.cancellation.grace():
-            update_existing_state(self._wiring.swarm, self._desired.instance, labels, {})
+            update_state_config_if_exists(self._wiring.swarm, self._desired.instance, labels, {})
 
     def _must_not_act(self) -> bool:
         return self._auditor.must_stop_cycle or self._wiring.must_not_act()
@@ -451,7 +457,7 @@ class Reconciler:
             values.forget_invalid({version.docker_name for version in valid})
         self._memory = replace(memory, values=values.names)
 
-    def _write_problems(self, plan: Plan, world: World) -> None:
+    def _store_problems_for_commands(self, plan: Plan, world: World) -> None:
         """Store in the swarm the problems that only the leader knows, so that commands show them.
 
         These are Vault's errors, the credentials that get no test login (``precheck``), and the
@@ -465,7 +471,7 @@ class Reconciler:
         with suppress(SwarmError):
             self._wiring.lease.store_vault_errors(plan.seen, unchecked)
             if world.swarm.has_state:
-                write_refusals(self._wiring.swarm, instance, stored_refusals, plan.refusals)
+                store_refused_writes(self._wiring.swarm, instance, stored_refusals, plan.refusals)
 
     def _adjust_for_clock_jump(self) -> None:
         """Shift all remembered times if the wall clock was set."""
@@ -478,7 +484,7 @@ class Reconciler:
         self._planning.clear_cache()
 
 
-def _has_stored_lease_or_quarantine(outcome: Outcome) -> bool:
+def _did_issue_or_quarantine(outcome: Outcome) -> bool:
     """Return whether an action has stored a new credential, or has set a version aside."""
     action = outcome.action
     quarantines = isinstance(action, Annotate) and action.quarantine_count > 0

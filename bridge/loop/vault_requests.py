@@ -23,8 +23,8 @@ from bridge.config import Configuration
 from bridge.decide.commands.vault_requests import (
     VAULT_OPERATOR_PREFIX,
     BadRequest,
-    dropped_versions,
-    unanswered_versions,
+    request_numbers_dropped_by_vault,
+    unanswered_request_numbers,
 )
 from bridge.errors import VaultError, VaultRefused
 from bridge.loop.wiring import Wiring
@@ -41,11 +41,11 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
-from bridge.observe.vault.requests import RequestWatcher, read_versions
-from bridge.operate.from_vault import LabelChanges, RequestOrigin, VaultOperator
+from bridge.observe.vault.requests import RequestWatcher, read_kv_version_metadata
+from bridge.operate.from_vault import LabelChanges, OperatorForVaultRequests, RequestOrigin
 from bridge.operate.requests import NoSuchSecret, ReasonTooLong, RequestRefused
 from bridge.runtime.logs import Log
-from bridge.servers.label_writes import write_state
+from bridge.servers.label_writes import write_state_config_labels
 from bridge.sources.kv.source import KvPath
 from bridge.sources.pki.requests import current_vault_time
 
@@ -121,28 +121,30 @@ class VaultRequestHandler:
         if not view.has_state:
             return False
         latest = self._watcher.latest(fresh=fresh) if self._watcher else None
-        if not self._has_work(view.vault_requests, latest):
+        if not self._request_log_needs_update(view.vault_requests, latest):
             return False
         for _ in range(MAX_ANSWERS_PER_CYCLE):
             view = read_swarm()
             before = view.vault_requests
-            if self._wiring.must_not_act() or not self._has_work(before, latest):
+            if self._wiring.must_not_act() or not self._request_log_needs_update(before, latest):
                 break
-            log, changes = self._next_log_update(view, latest)
-            if log == before or not self._write(before, log, changes):
+            log, changes = self._next_request_log_update(view, latest)
+            if log == before or not self._write_request_log(before, log, changes):
                 break
         return True
 
-    def _has_work(self, log: RequestLog, latest: KvDocument | VaultError | None) -> bool:
+    def _request_log_needs_update(
+        self, log: RequestLog, latest: KvDocument | VaultError | None
+    ) -> bool:
         if log.path != str(self._path or ""):
             return True
         if isinstance(latest, VaultRefused):
-            return log.problem != _problem_text(latest)
+            return log.problem != _shortened_error_text(latest)
         if not isinstance(latest, KvDocument):
             return False  # the cycle reports an outage
-        return bool(log.problem or not log.after or unanswered_versions(log, latest))
+        return bool(log.problem or not log.after or unanswered_request_numbers(log, latest))
 
-    def _next_log_update(
+    def _next_request_log_update(
         self, view: SwarmView, latest: KvDocument | VaultError | None
     ) -> _LogUpdate:
         """Return the next state of the log of answered requests, and the labels to write with it.
@@ -154,20 +156,20 @@ class VaultRequestHandler:
         if path is None or log.path != str(path):
             return RequestLog(path=str(path or "")), LabelChanges()
         if not isinstance(latest, KvDocument):
-            return replace(log, problem=_problem_text(latest)), LabelChanges()
+            return replace(log, problem=_shortened_error_text(latest)), LabelChanges()
         try:
             if not log.after:
-                return self._first_log(path), LabelChanges()
-            return self._answer_next_version(path, latest, view)
+                return self._new_request_log(path), LabelChanges()
+            return self._answer_next_request(path, latest, view)
         except VaultRefused as error:
-            return replace(log, problem=_problem_text(error)), LabelChanges()
+            return replace(log, problem=_shortened_error_text(error)), LabelChanges()
         except VaultError:
             return log, LabelChanges()  # a later cycle reads it
 
-    def _first_log(self, path: KvPath) -> RequestLog:
+    def _new_request_log(self, path: KvPath) -> RequestLog:
         """Return a new log of answered requests, which skips those already in ``path``."""
         now = current_vault_time(self._vault)
-        document = read_versions(self._vault, path)
+        document = read_kv_version_metadata(self._vault, path)
         log = RequestLog(path=str(path), after=now)
         if not document.versions:
             return log
@@ -181,15 +183,15 @@ class VaultRequestHandler:
         )
         return log.with_answer(answer, document.path_created)
 
-    def _answer_next_version(
+    def _answer_next_request(
         self, path: KvPath, document: KvDocument, view: SwarmView
     ) -> _LogUpdate:
         log, changes = view.vault_requests, LabelChanges()
-        numbers = unanswered_versions(log, document)
+        numbers = unanswered_request_numbers(log, document)
         if not numbers:
             return replace(log, problem=""), changes
         answer: RequestAnswer | None
-        if lost := dropped_versions(log, document):
+        if lost := request_numbers_dropped_by_vault(log, document):
             message = (
                 f"Vault dropped {len(lost)} of the versions up to this one before the bridge read"
                 " them (`max_versions`): write them again."
@@ -202,10 +204,10 @@ class VaultRequestHandler:
                 at=timestamp(self._clock()),
             )
         else:
-            answer, changes = self._answer_version(path, document, numbers[0], view)
+            answer, changes = self._answer_request_in_version(path, document, numbers[0], view)
         return log.with_answer(answer, document.path_created) if answer else log, changes
 
-    def _answer_version(
+    def _answer_request_in_version(
         self, path: KvPath, document: KvDocument, number: int, view: SwarmView
     ) -> tuple[RequestAnswer | None, LabelChanges]:
         """Carry out the request that an operator wrote as version ``number`` of a KV path.
@@ -229,9 +231,11 @@ class VaultRequestHandler:
         origin = RequestOrigin(
             by=f"{VAULT_OPERATOR_PREFIX}{path} v{number}" + (f" ({writer})" if writer else ""),
             written=created,
-            read_versions=partial(read_versions, self._vault),
+            read_versions=partial(read_kv_version_metadata, self._vault),
         )
-        operator = VaultOperator(self._wiring.swarm, self._desired, view, origin, self._clock)
+        operator = OperatorForVaultRequests(
+            self._wiring.swarm, self._desired, view, origin, self._clock
+        )
         text = ""
         try:
             request = operator.parse_request(version["data"])
@@ -255,8 +259,10 @@ class VaultRequestHandler:
             at=timestamp(self._clock()),
         )
 
-    def _write(self, before: RequestLog, log: RequestLog, changes: LabelChanges) -> bool:
-        written = write_state(
+    def _write_request_log(
+        self, before: RequestLog, log: RequestLog, changes: LabelChanges
+    ) -> bool:
+        written = write_state_config_labels(
             self._wiring.swarm,
             self._desired.instance,
             {**changes.put, VAULT_REQUESTS: log.write()},
@@ -264,10 +270,10 @@ class VaultRequestHandler:
             only_if={VAULT_REQUESTS: before.read_from},
         )
         if written:
-            self._log_change(before, log)
+            self._log_new_answer_or_error(before, log)
         return written
 
-    def _log_change(self, before: RequestLog, log: RequestLog) -> None:
+    def _log_new_answer_or_error(self, before: RequestLog, log: RequestLog) -> None:
         if log.problem:
             self._log.warning(Event.REQUESTS_UNREADABLE, message=log.problem)
         elif log.after and not before.after:
@@ -283,7 +289,7 @@ class VaultRequestHandler:
                 self._log.warning(Event.REQUEST_REFUSED, message=message)
 
 
-def _problem_text(error: VaultError | None) -> str:
+def _shortened_error_text(error: VaultError | None) -> str:
     return shortened(str(error), MAX_MESSAGE_LENGTH)
 
 

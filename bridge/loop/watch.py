@@ -13,9 +13,9 @@ from dataclasses import replace
 from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.decide.credentials.lifetimes import former_roles
-from bridge.decide.inputs.resolve import Resolved, resolve
+from bridge.decide.inputs.resolve import ResolvedConfiguration, resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
-from bridge.decide.next_cycle.first_read import first_read_timeout
+from bridge.decide.next_cycle.first_read import seconds_to_wait_for_unread_paths
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import (
     CredentialStep,
@@ -150,7 +150,7 @@ class Observer:
 
     due = next_read_at  # released name
 
-    def observe(self, *, vault: bool = False) -> tuple[World, Resolved]:
+    def observe(self, *, vault: bool = False) -> tuple[World, ResolvedConfiguration]:
         """Read Vault and the swarm; return what was read, and the resolved configuration.
 
         In the resolved configuration, trees and services' labels are expanded into secrets.
@@ -170,7 +170,7 @@ class Observer:
         triggered = view.triggered
         answers_trigger = triggered != self._view.triggered
         swarm = self.swarm.read_all() if answers_trigger else self.swarm.read_changes()
-        requested = self.take_newly_requested_sources(swarm)
+        requested = self.take_sources_with_new_commands(swarm)
         if outdated := [s for s in requested if not vault or view.result_for(s) == NOT_READ_YET]:
             self._watcher.read_again(outdated, CONFIRM_TIMEOUT)
             view = self._watcher.view()
@@ -195,9 +195,9 @@ class Observer:
 
     look = observe  # released name
 
-    def observe_after_first_read(
+    def observe_once_all_paths_are_read(
         self, world: World, timeout: float
-    ) -> tuple[World, Resolved] | None:
+    ) -> tuple[World, ResolvedConfiguration] | None:
         """Wait up to ``timeout`` seconds until every Vault path was read once, then observe again.
 
         Return None without waiting if all paths were read, no time is left, or the swarm may have
@@ -206,16 +206,16 @@ class Observer:
         Raises:
             SwarmUnreachable: The swarm gives no usable answer.
         """
-        pause = min(first_read_timeout(self._desired, world, self._max_rps), timeout)
+        pause = min(seconds_to_wait_for_unread_paths(self._desired, world, self._max_rps), timeout)
         if pause <= 0 or self.swarm.cache.has_services_to_poll:
             return None
         self.wait_for_vault(pause)
         self.swarm.cache.invalidate_all()  # no event reports a task that has failed meanwhile
         return self.observe()
 
-    after_first_read = observe_after_first_read  # released name
+    after_first_read = observe_once_all_paths_are_read  # released name
 
-    def take_newly_requested_sources(self, swarm: SwarmView) -> set[Source]:
+    def take_sources_with_new_commands(self, swarm: SwarmView) -> set[Source]:
         """Return the Vault paths and roles of the secrets that got a command since the last call.
 
         The caller reads them again, because an operator often runs a command just after a write to
@@ -233,7 +233,7 @@ class Observer:
         self._watcher.retry_within(0.0)  # Vault may have just been unsealed
         return sources
 
-    take_requested = take_newly_requested_sources  # released name
+    take_requested = take_sources_with_new_commands  # released name
 
     def read_again(self, world: World, sources: Collection[Source], *, delay: float = 0.0) -> World:
         """Reread some paths; return the updated world, or the identical object if none changed.
@@ -255,7 +255,7 @@ class Observer:
             return world
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
-    def _update_watched_sources(self, world: World) -> tuple[VaultView, Resolved]:
+    def _update_watched_sources(self, world: World) -> tuple[VaultView, ResolvedConfiguration]:
         """Update the set of Vault paths and roles that are polled.
 
         The set changes with the paths of trees, and with the roles that are no longer configured
@@ -265,7 +265,7 @@ class Observer:
         Returns:
             The view of Vault, and the configuration with trees and labels expanded into secrets.
         """
-        view, resolved = world.vault, resolve(self._configured, world)
+        view, resolved = world.vault, resolve_trees_and_labels(self._configured, world)
         roles = former_roles(resolved.desired, world.swarm, self._namespace)
         roles_changed = roles != self._former_roles
         self._former_roles = roles
@@ -277,7 +277,7 @@ class Observer:
             if lacks_answers or roles_changed:
                 self._watcher.resume(self._stopping)
                 view = self._watcher.view()
-                resolved = resolve(self._configured, replace(world, vault=view))
+                resolved = resolve_trees_and_labels(self._configured, replace(world, vault=view))
         self._desired = resolved.desired
         return view.with_former_roles(roles), resolved
 
@@ -291,7 +291,7 @@ class Observer:
             # A path that was still unread is due anyway, and would be read twice.
             already_read = (
                 source
-                for source in self._sources_named(plan.doubtful)
+                for source in self._sources_of_secrets(plan.doubtful)
                 if self._view.result_for(source) != NOT_READ_YET
             )
             self._watcher.read_within(already_read, CONFIRMATION_DELAY)
@@ -299,7 +299,7 @@ class Observer:
         rolling = (
             condition.name for condition in plan.conditions if condition.state == State.ROLLING
         )
-        self._watcher.prioritize(self._sources_named(rolling))
+        self._watcher.prioritize(self._sources_of_secrets(rolling))
         self._verifier.set_requested(plan.verifications if leads else ())
 
     heed = schedule_reads  # released name
@@ -312,7 +312,7 @@ class Observer:
 
     forget = clear_cache  # released name
 
-    def invalidate_changed(self, outcomes: Iterable[Outcome]) -> None:
+    def invalidate_cache_after_actions(self, outcomes: Iterable[Outcome]) -> None:
         """Drop the cached state that these outcomes have changed, so that it is read again."""
         for outcome in outcomes:
             if outcome.result == Result.MOVED and not is_renewal(outcome.action):
@@ -320,13 +320,15 @@ class Observer:
             match outcome.action:
                 case TendGeneration(step=CredentialStep.ROTATE) | MintGeneration(rotate=True):
                     # A static role's path holds the time of its last rotation.
-                    self._watcher.forget(self._sources_named(affected_names(outcome.action)[0]))
+                    self._watcher.forget(
+                        self._sources_of_secrets(affected_names(outcome.action)[0])
+                    )
                 case TendGeneration(secret_id=secret_id):
                     self._lookups.forget([secret_id])
                 case _:
                     pass
 
-    forget_what_changed = invalidate_changed  # released name
+    forget_what_changed = invalidate_cache_after_actions  # released name
 
     def shift_times(self, by: float) -> None:
         """Shift all stored times by ``by`` seconds after the wall clock was set."""
@@ -336,7 +338,7 @@ class Observer:
 
     move = shift_times  # released name
 
-    def _sources_named(self, names: Iterable[str]) -> list[Source]:
+    def _sources_of_secrets(self, names: Iterable[str]) -> list[Source]:
         wanted = set(names)
         return [source.source for source in self._desired.secrets if source.name in wanted]
 

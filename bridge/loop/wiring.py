@@ -10,7 +10,7 @@ from bridge.leader.lease import LeaderLease, Leadership
 from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
-from bridge.servers.rechecks import Rechecks
+from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -43,9 +43,9 @@ class Wiring:
         ttl: float = LEADER_LEASE_TTL,
         vault: Vault | None = None,
         swarm: Swarm | None = None,
-        rechecks: Rechecks | None = None,
+        rechecks: PeriodicLoginChecks | None = None,
     ) -> None:
-        self.rechecks = rechecks or Rechecks()
+        self.rechecks = rechecks or PeriodicLoginChecks()
         settings, desired = configuration.settings, configuration.desired
         self.cancellation = Cancellation()
         work = self.cancellation.with_condition(lambda: not self.lead.renew_if_due())

@@ -23,7 +23,7 @@ LEEWAY = 5.0
 
 
 @dataclass(slots=True)
-class _Progress:
+class _VerificationProgress:
     """The progress of one verification.
 
     Attributes:
@@ -48,7 +48,7 @@ class Verifier:
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
         self._clock = clock
         self._wake: Callable[[], object] = lambda: None
-        self._progress: dict[Verification, _Progress] = {}
+        self._progress: dict[Verification, _VerificationProgress] = {}
         self._lock = threading.RLock()
 
     @contextmanager
@@ -83,15 +83,17 @@ class Verifier:
                 if attempt:
                     attempt.abort()
             for verification in requested:
-                self._progress.setdefault(verification, _Progress())
+                self._progress.setdefault(verification, _VerificationProgress())
             for verification, progress in sorted(
                 self._progress.items(), key=lambda pair: pair[1].due
             ):
-                self._advance(verification, progress)
+                self._time_out_or_start_attempt(verification, progress)
 
     want = set_requested  # released name
 
-    def _advance(self, verification: Verification, progress: _Progress) -> None:
+    def _time_out_or_start_attempt(
+        self, verification: Verification, progress: _VerificationProgress
+    ) -> None:
         now = self._clock()
         if progress.attempt and now >= progress.deadline:
             progress.attempt.abort()

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from bridge.decide.inputs.trees import expand_trees
 from bridge.decide.versions.adoption import (
-    adoptable_for,
+    adoptable_docker_secrets,
     adoption_conflict,
     hand_made_aliases,
     why_not_adoptable,
@@ -42,7 +42,7 @@ class CannotAdopt(BridgeError):
 
 
 @dataclass(frozen=True, slots=True)
-class NearMatch:
+class MatchExceptForNewline:
     """A version from which a hand-made Docker secret differs only in a trailing newline.
 
     Attributes:
@@ -54,7 +54,7 @@ class NearMatch:
 
 
 @dataclass(slots=True)
-class _Matches:
+class _HandMadeSecretMatches:
     """The fields ``equal``, ``same`` and ``near`` of ``HandMadeComparison``.
 
     The keys are the ids of Docker secrets.
@@ -62,7 +62,7 @@ class _Matches:
 
     equal: dict[str, Identity] = field(default_factory=dict)
     same: dict[str, DockerSecret] = field(default_factory=dict)
-    near: dict[str, NearMatch] = field(default_factory=dict)
+    near: dict[str, MatchExceptForNewline] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -86,7 +86,7 @@ class HandMadeComparison:
     same: DockerSecret | None = None
     is_alias: bool = False
     only_alias: bool = False
-    near: NearMatch | None = None
+    near: MatchExceptForNewline | None = None
 
     @property
     def adopted(self) -> AdoptionMatch:
@@ -141,9 +141,11 @@ def compare_with_vault(
         VaultError, SwarmError: A server gives no usable answer.
     """
     if why_not_adoptable(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
-        return tuple(_as_alias(docker, view) for _, docker in aliases)
+        return tuple(_comparison_for_alias(docker, view) for _, docker in aliases)
     alias_names = [name for _, name in secret.aliases]
-    hand_made = adoptable_for(secret, instance, view, patterns=patterns, owners=owners or {})
+    hand_made = adoptable_docker_secrets(
+        secret, instance, view, patterns=patterns, owners=owners or {}
+    )
     if not hand_made:
         return ()
     refusal = why_not_adoptable(secret) or adoption_conflict(
@@ -151,7 +153,7 @@ def compare_with_vault(
     )
     if refusal:
         raise CannotAdopt(refusal)
-    current, versions = _vault_versions(servers[0], secret.source, now)
+    current, versions = _current_and_readable_versions(servers[0], secret.source, now)
     mirrored = {
         version.identity: view.secret_by_id[version.id]
         for version in view.versions_of(instance, secret.name)
@@ -177,7 +179,7 @@ def compare_with_vault(
     )
 
 
-def _as_alias(docker: DockerSecret, view: SwarmView) -> HandMadeComparison:
+def _comparison_for_alias(docker: DockerSecret, view: SwarmView) -> HandMadeComparison:
     services = tuple(sorted(s.name for s in view.services_by_secret.get(docker.id, ())))
     return HandMadeComparison(
         docker=docker, equal=None, current=False, services=services, is_alias=True, only_alias=True
@@ -190,7 +192,7 @@ def _match_versions(
     versions: tuple[Identity, Iterable[Identity]],
     servers: tuple[Vault, Swarm],
     mirrored: Mapping[Identity, DockerSecret],
-) -> _Matches:
+) -> _HandMadeSecretMatches:
     """Compare each hand-made Docker secret with each version.
 
     Args:
@@ -201,7 +203,7 @@ def _match_versions(
         CannotAdopt: None of them has Vault's current version.
     """
     (vault, swarm), (current, readable), unmatched = servers, versions, list(hand_made)
-    matches = _Matches()
+    matches = _HandMadeSecretMatches()
     for identity in readable:
         mirrored_secret = mirrored.get(identity)
         data, warning = _render_version(
@@ -210,46 +212,46 @@ def _match_versions(
         if data is None:
             continue
         if mirrored_secret:
-            data = _as_mirrored(swarm, mirrored_secret, data)
-        match = mirrored_secret or _first_with_value(swarm, secret, unmatched, data)
+            data = _bytes_of_mirrored_version(swarm, mirrored_secret, data)
+        match = mirrored_secret or _first_secret_with_value(swarm, secret, unmatched, data)
         if match is None and identity == current:
             raise _mismatch_error(swarm, secret, unmatched, current, data, warning)
         if match and not mirrored_secret:
             matches.equal[match.id] = identity
             unmatched.remove(match)
-        _match_copies(swarm, unmatched, identity, match, data, matches)
+        _record_secrets_with_same_value(swarm, unmatched, identity, match, data, matches)
     return matches
 
 
-def _as_mirrored(swarm: Swarm, mirrored: DockerSecret, data: Concealed) -> Concealed:
+def _bytes_of_mirrored_version(swarm: Swarm, mirrored: DockerSecret, data: Concealed) -> Concealed:
     """Return the bytes of a mirrored version, which may predate ``trailing_newline``."""
     if mirrored.removed:
         return data
     forms = (data, *newline_variants(data))
-    return next((form for form in forms if _holds(swarm, mirrored, form)), data)
+    return next((form for form in forms if _docker_secret_has_value(swarm, mirrored, form)), data)
 
 
-def _match_copies(
+def _record_secrets_with_same_value(
     swarm: Swarm,
     unmatched: Iterable[DockerSecret],
     identity: Identity,
     match: DockerSecret | None,
     data: Concealed,
-    matches: _Matches,
+    matches: _HandMadeSecretMatches,
 ) -> None:
     """Record the further Docker secrets that have the value of a version."""
     variants = newline_variants(data)
     for other in unmatched:
         if other.id in matches.same:
             continue
-        if match and _holds(swarm, other, data):
+        if match and _docker_secret_has_value(swarm, other, data):
             matches.same[other.id] = match
-        elif any(_holds(swarm, other, variant) for variant in variants):
-            near = NearMatch(identity.version, match.id if match else None)
+        elif any(_docker_secret_has_value(swarm, other, variant) for variant in variants):
+            near = MatchExceptForNewline(identity.version, match.id if match else None)
             matches.near.setdefault(other.id, near)
 
 
-def _vault_versions(
+def _current_and_readable_versions(
     vault: Vault, source: Source, now: float
 ) -> tuple[Identity, tuple[Identity, ...]]:
     """Return Vault's current version, and all that can be read, newest first."""
@@ -286,7 +288,7 @@ def _render_version(
     return None, None
 
 
-def _first_with_value(
+def _first_secret_with_value(
     swarm: Swarm, secret: DesiredSecret, hand_made: Sequence[DockerSecret], data: Concealed
 ) -> DockerSecret | None:
     """Return the first Docker secret with this value and the configured template driver."""
@@ -295,11 +297,16 @@ def _first_with_value(
         docker_secret for docker_secret in hand_made if docker_secret.template_driver == driver
     )
     return next(
-        (docker_secret for docker_secret in same_driver if _holds(swarm, docker_secret, data)), None
+        (
+            docker_secret
+            for docker_secret in same_driver
+            if _docker_secret_has_value(swarm, docker_secret, data)
+        ),
+        None,
     )
 
 
-def _holds(swarm: Swarm, docker: DockerSecret, data: Concealed) -> bool:
+def _docker_secret_has_value(swarm: Swarm, docker: DockerSecret, data: Concealed) -> bool:
     return swarm.holds(docker.id, docker.name, data)
 
 
@@ -315,7 +322,7 @@ def _mismatch_error(
     version_text = f"version {current.version} of {current.source}"
     bare = without_newline(data)
     for variant in newline_variants(data):
-        match = _first_with_value(swarm, secret, hand_made, variant)
+        match = _first_secret_with_value(swarm, secret, hand_made, variant)
         if match is None:
             continue
         if variant.reveal() == bare:

@@ -24,11 +24,11 @@ from bridge.operate.adopt import CannotAdopt
 from bridge.operate.locate import ValueInUse
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import CheckAndSetFailed, Documents, mount_of
+from bridge.servers.vault.documents import CheckAndSetFailed, KvDocumentStore, mount_of
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import data_of
 from bridge.sources.kv.expiry import scheduled_deletion
-from bridge.sources.kv.metadata import read_document
+from bridge.sources.kv.metadata import parse_kv_metadata
 
 
 class CopyResult(StrEnum):
@@ -57,7 +57,7 @@ class CopyOutcome:
 
 
 @dataclass(slots=True, repr=False)  # it holds a secret value (I6)
-class _Field:
+class _FieldToCopy:
     """A value on its way into a new path: its text for Vault, or the obstacle.
 
     See ``CopyOutcome``.
@@ -94,11 +94,11 @@ def require_kv2(vault: Vault, source: Source) -> None:
     )
 
 
-def deletion_after_copy(vault: Vault, source: Source, now: float) -> str | None:
+def auto_deletion_warning(vault: Vault, source: Source, now: float) -> str | None:
     """Return a warning if Vault will delete a path's value by itself; None if that is unknown."""
     with suppress(VaultError, HttpError, *PARSE_ERRORS):
-        if metadata := Documents(vault.session, source.mount).metadata(source.place):
-            return scheduled_deletion(source, read_document(metadata), now)
+        if metadata := KvDocumentStore(vault.session, source.mount).metadata(source.place):
+            return scheduled_deletion(source, parse_kv_metadata(metadata), now)
         # In a dry run there is no version yet, so only the mount's settings show it.
         settings = data_of(vault.session.read(f"{quote(source.mount)}/config"))
         if (lifetime := settings["delete_version_after"]) != "0s":
@@ -110,7 +110,7 @@ def deletion_after_copy(vault: Vault, source: Source, now: float) -> str | None:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Copier:
+class SwarmToVaultCopier:
     """Copies the values of one path at a time.
 
     Attributes:
@@ -129,20 +129,20 @@ class Copier:
 
     def copy(self, source: Source, values: Sequence[ValueInUse]) -> list[CopyOutcome]:
         """Create a path with these values, or compare them with the path if it exists."""
-        documents = Documents(self.vault.session, source.mount)
+        documents = KvDocumentStore(self.vault.session, source.mount)
         try:
             # A deleted version keeps its metadata, so such a path counts as existing too.
             if not documents.metadata(source.place):
                 # The other writer may be this very request, repeated after a lost answer (I13).
                 with suppress(CheckAndSetFailed):
-                    return list(self._create(documents, source, values))
+                    return list(self._create_vault_path(documents, source, values))
             fields = documents.read(source.place).data
         except VaultRefused as error:
             return [CopyOutcome(value, CopyResult.LEFT, str(error)) for value in values]
-        return [self._compare(value, fields) for value in values]
+        return [self._compare_with_existing_path(value, fields) for value in values]
 
-    def _create(
-        self, documents: Documents, source: Source, values: Sequence[ValueInUse]
+    def _create_vault_path(
+        self, documents: KvDocumentStore, source: Source, values: Sequence[ValueInUse]
     ) -> Iterator[CopyOutcome]:
         for value in values:
             if value.why_not_copied:
@@ -152,7 +152,7 @@ class Copier:
                 yield CopyOutcome(value, CopyResult.LEFT, message)
         fields = [self._read_field(value) for value in values if not value.why_not_copied]
 
-        texts = _join(fields, values)
+        texts = _merge_texts_by_field_name(fields, values)
         missing = ", ".join(field.value.docker.name for field in fields if field.obstacle)
         if texts and not missing and not self.dry_run:
             documents.write(source.place, texts, cas=0)
@@ -166,14 +166,16 @@ class Copier:
             else:
                 yield CopyOutcome(field.value, CopyResult.COPIED, edited=field.edited)
 
-    def _read_field(self, value: ValueInUse) -> _Field:
-        field = _Field(value)
-        data = self._first_confirmed(value, self.read_here(value))
+    def _read_field(self, value: ValueInUse) -> _FieldToCopy:
+        field = _FieldToCopy(value)
+        data = self._candidate_equal_to_docker_secret(value, self.read_here(value))
         if data is None:
             field.needs_archive = bool(value.files)
-            data = self._first_confirmed(value, [self.archived.get(value.docker.id)])
+            data = self._candidate_equal_to_docker_secret(
+                value, [self.archived.get(value.docker.id)]
+            )
         if data is None:
-            field.obstacle = _why_unread(value)
+            field.obstacle = _why_value_was_not_read(value)
             return field
         if not value.content.decode:
             with suppress(UnicodeDecodeError):
@@ -186,29 +188,31 @@ class Copier:
         field.text = b64encode(data.reveal()).decode()
         return field
 
-    def _compare(self, value: ValueInUse, fields: dict[str, object] | None) -> CopyOutcome:
+    def _compare_with_existing_path(
+        self, value: ValueInUse, fields: dict[str, object] | None
+    ) -> CopyOutcome:
         with suppress(ContentRefused):
             stored = render(fields or {}, value.content)
-            if self._first_confirmed(value, [stored]):
+            if self._candidate_equal_to_docker_secret(value, [stored]):
                 return CopyOutcome(value, CopyResult.PRESENT)
-            if self._first_confirmed(value, newline_variants(stored)):
+            if self._candidate_equal_to_docker_secret(value, newline_variants(stored)):
                 message = (
                     f"{value.secret.source} exists already, and differs only in a trailing newline."
-                    f" {self._newline_remedy(value, fields or {})}"
+                    f" {self._trailing_newline_hint(value, fields or {})}"
                 )
                 return CopyOutcome(value, CopyResult.LEFT, message)
         state = "has no current version" if fields is None else "does not have this value"
         message = f"{value.secret.source} exists already, and {state}"
         return CopyOutcome(value, CopyResult.LEFT, f"{message}. Give the entry another `path`")
 
-    def _newline_remedy(self, value: ValueInUse, fields: dict[str, object]) -> str:
+    def _trailing_newline_hint(self, value: ValueInUse, fields: dict[str, object]) -> str:
         for setting in TrailingNewline:
             content = replace(value.content, trailing_newline=setting)
-            if self._first_confirmed(value, [render(fields, content)]):
+            if self._candidate_equal_to_docker_secret(value, [render(fields, content)]):
                 return f"Give the entry `trailing_newline: {setting.value}`"
         return "No `trailing_newline` makes them equal, so give the entry another `path`"
 
-    def _first_confirmed(
+    def _candidate_equal_to_docker_secret(
         self, value: ValueInUse, candidates: Iterable[Concealed | None]
     ) -> Concealed | None:
         for data in candidates:
@@ -220,12 +224,16 @@ class Copier:
         return None
 
 
-def _join(fields: Sequence[_Field], values: Sequence[ValueInUse]) -> dict[str, str]:
+def _merge_texts_by_field_name(
+    fields: Sequence[_FieldToCopy], values: Sequence[ValueInUse]
+) -> dict[str, str]:
     """Return the texts of a path by field, and give those that do not fit an obstacle."""
     known_fields = {value.content.field for value in values}
     texts: dict[str, str] = {}
     for field in fields:
-        field.obstacle = _why_incomplete(field.value.secret, known_fields) or field.obstacle
+        field.obstacle = (
+            _why_entry_is_incomplete(field.value.secret, known_fields) or field.obstacle
+        )
         name = field.value.content.field or ""
         if field.text and texts.setdefault(name, field.text) != field.text:
             field.obstacle = (
@@ -235,7 +243,7 @@ def _join(fields: Sequence[_Field], values: Sequence[ValueInUse]) -> dict[str, s
     return texts
 
 
-def _why_incomplete(secret: DesiredSecret, known_fields: set[str | None]) -> str | None:
+def _why_entry_is_incomplete(secret: DesiredSecret, known_fields: set[str | None]) -> str | None:
     """Name a file of an entry that has no value in use: no later run could add its field."""
     for file, content in secret.content.files:
         if content.field and content.field not in known_fields:
@@ -247,7 +255,7 @@ def _why_incomplete(secret: DesiredSecret, known_fields: set[str | None]) -> str
     return None
 
 
-def _why_unread(value: ValueInUse) -> str:
+def _why_value_was_not_read(value: ValueInUse) -> str:
     if value.files:
         return f"its file is on the node {value.files[0].node}"
     secret = encode.shell(value.docker.name)

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from bridge import __version__
 from bridge.decide.credentials.lifetimes import former_roles
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.health.endpoint import query_vault_snapshot
@@ -27,7 +27,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import read_source, source_label
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.cache import means_vault_unavailable
-from bridge.observe.vault.schedule import LONGEST_PERIOD, watch_period
+from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
 from bridge.servers.swarm import Swarm
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ def snapshot_for_command(
     if view is None:
         return None
     return {
-        **_vault_identity(settings),
+        **_snapshot_compatibility_fields(settings),
         "view": write_view(view),
         "memory": write_memory(loop.memory),
     }
@@ -86,7 +86,7 @@ def plan_from_local_snapshot(
 
     Args:
         read_vault: Reads the paths that the bridge does not watch.
-        fresh: Take longer than ``VAULT_TIME_BUDGET`` if needed; see ``_refreshed``.
+        fresh: Take longer than ``VAULT_TIME_BUDGET`` if needed; see ``_refresh_vault_snapshot``.
 
     Returns:
         None if no bridge that watches this Vault runs here, or if its view cannot be used.
@@ -97,17 +97,17 @@ def plan_from_local_snapshot(
     desired, began = configuration.desired, time.time()
     snapshot = _fetch_snapshot(configuration, read_vault)
     if snapshot and fresh:
-        snapshot = _refreshed(snapshot, configuration, read_vault, began)
+        snapshot = _refresh_vault_snapshot(snapshot, configuration, read_vault, began)
     if snapshot is None:
         return None
     memory = snapshot.memory
     with closing(Swarm(configuration.settings.docker)) as swarm:
         view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
-        needed = _for_configuration(snapshot, configuration, view, read_vault)
+        needed = _snapshot_for_configuration(snapshot, configuration, view, read_vault)
         if needed is None:
             return None
         world = World(needed.view, view)
-        resolved = resolve(desired, world)
+        resolved = resolve_trees_and_labels(desired, world)
         planned = decide(resolved, world, memory, time.time())
         if planned.doubtful:
             # As in a cycle, anything that seems to be missing needs a confirming read.
@@ -117,14 +117,16 @@ def plan_from_local_snapshot(
             view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
             snapshot = _fetch_snapshot(configuration, read_vault, doubtful)
             needed = (
-                _for_configuration(snapshot, configuration, view, read_vault) if snapshot else None
+                _snapshot_for_configuration(snapshot, configuration, view, read_vault)
+                if snapshot
+                else None
             ) or needed
             world = World(needed.view, view)
             planned = decide(desired, world, memory, time.time())
     return world, planned, needed
 
 
-def _refreshed(
+def _refresh_vault_snapshot(
     snapshot: Snapshot, configuration: Configuration, read_vault: VaultPathReader, began: float
 ) -> Snapshot | None:
     """Have the bridge reread all paths whose answers are older than this command.
@@ -133,7 +135,7 @@ def _refreshed(
     user or ``max_rps`` sets the period, the view keeps its age, which the command shows.
     """
     settings, count = configuration.settings, len(snapshot.view.paths)
-    large = watch_period(None, count, settings.vault.max_rps) >= LONGEST_PERIOD
+    large = poll_period_per_path(None, count, settings.vault.max_rps) >= LONGEST_PERIOD
     if large or settings.poll_interval is not None:
         return snapshot
     current: Snapshot | None = snapshot
@@ -163,7 +165,7 @@ def _fetch_snapshot(
         configuration.desired.instance, [source_label(source) for source in refresh]
     )
     if not isinstance(answer, dict) or any(
-        answer.get(key) != value for key, value in _vault_identity(settings).items()
+        answer.get(key) != value for key, value in _snapshot_compatibility_fields(settings).items()
     ):
         return None
     try:
@@ -176,18 +178,21 @@ def _fetch_snapshot(
     return _with_missing_sources(Snapshot(view, memory=memory), sources, settings, read_vault)
 
 
-def _for_configuration(
+def _snapshot_for_configuration(
     snapshot: Snapshot, configuration: Configuration, swarm: SwarmView, read_vault: VaultPathReader
 ) -> Snapshot | None:
     """Return the part of a snapshot that the configuration needs, including paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
-    desired = resolve(desired, World(snapshot.view, swarm)).desired
+    desired = resolve_trees_and_labels(desired, World(snapshot.view, swarm)).desired
     roles = former_roles(desired, swarm, settings.namespace)
     sources = desired.sources + roles
     completed = _with_missing_sources(snapshot, sources, settings, read_vault)
     if completed is None:
         return None
-    return replace(completed, view=_restricted_to(completed.view, sources).with_former_roles(roles))
+    return replace(
+        completed,
+        view=_view_restricted_to_sources(completed.view, sources).with_former_roles(roles),
+    )
 
 
 def _with_missing_sources(
@@ -209,13 +214,13 @@ def _with_missing_sources(
     return replace(snapshot, view=view, asked=snapshot.asked + len(missing))
 
 
-def _vault_identity(settings: VaultSettings) -> dict[str, str]:
+def _snapshot_compatibility_fields(settings: VaultSettings) -> dict[str, str]:
     """Return the fields that must be equal on both sides for a snapshot to be usable."""
     namespace = settings.namespace
     return {"version": __version__, "address": settings.address, "namespace": namespace}
 
 
-def _restricted_to(view: VaultView, sources: Sequence[Source]) -> VaultView:
+def _view_restricted_to_sources(view: VaultView, sources: Sequence[Source]) -> VaultView:
     """Return the part of a view that covers these sources."""
     return replace(
         view,

@@ -19,7 +19,7 @@ from bridge.decide.commands.pending_work import (
 )
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.errors import ELECTION_ERRORS, BridgeError, Exit
@@ -81,7 +81,7 @@ def wait_for_request(
         NotFollowed: The request was not carried out in time.
     """
     clock = clock or Clock()
-    wait = _Wait(desired, name, until, afresh=afresh, since=clock())
+    wait = _CommandWaitState(desired, name, until, afresh=afresh, since=clock())
     memory = Memory()
     deadline = wait.since + timeout
     while True:
@@ -90,18 +90,20 @@ def wait_for_request(
         now = clock()
         # Vault's errors are no result of the command, and an unread role would hide the real one.
         world = World(infer_vault_view(desired, view, now, vault_errors={}), view)
-        resolved = resolve(desired, world)
+        resolved = resolve_trees_and_labels(desired, world)
         plan = decide(resolved, world, memory, now)
         show(CycleReport(at=now, took=0.0, world=world, plan=plan))
         waiting = wait.remaining(request, plan, view, now)
-        waiting = waiting or _unmirrored(expected, desired.instance, view, plan, holder)
+        waiting = waiting or _pending_work_for_missing_version(
+            expected, desired.instance, view, plan, holder
+        )
         if not waiting:
             return plan
         waiting = wait.with_cause_of_delay(waiting, request, plan, world, holder)
         if not waiting.parts <= wait.announced:
             tell(f"Waiting for {waiting.text}.")
         wait.announced |= waiting.parts
-        if outlasts_rollouts and _is_advancing(plan, name):
+        if outlasts_rollouts and _is_rollout_advancing(plan, name):
             deadline = now + timeout
         if now >= deadline:
             message = f"{name} is not finished after {timeout:g} s; it waits for {waiting.text}"
@@ -110,7 +112,7 @@ def wait_for_request(
         time.sleep(SWARM_POLL_INTERVAL)
 
 
-def _is_advancing(plan: Plan, name: str) -> bool:
+def _is_rollout_advancing(plan: Plan, name: str) -> bool:
     """Return whether a secret's services roll or bake, or wait behind one that does."""
     services = [(c.name, service) for c in plan.conditions for service in c.services]
     own = {service.reason for secret, service in services if name in ("", secret)}
@@ -119,7 +121,7 @@ def _is_advancing(plan: Plan, name: str) -> bool:
     return not own.isdisjoint(ADVANCING)
 
 
-def _unmirrored(
+def _pending_work_for_missing_version(
     expected: Sequence[ExpectedVersion],
     instance: str,
     view: SwarmView,
@@ -166,7 +168,7 @@ def _read_swarm(
             time.sleep(SWARM_POLL_INTERVAL)
 
 
-class _Wait:
+class _CommandWaitState:
     """The state of one command's wait, carried from read to read.
 
     Attributes:

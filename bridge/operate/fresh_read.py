@@ -17,14 +17,14 @@ from bridge.errors import LoginRefused, SwarmError, VaultError, VaultUnreachable
 from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
-from bridge.model.stored.state_size import StateFull, shortened
-from bridge.model.stored.vault_reads import READ, FreshPaths, VaultRead
+from bridge.model.stored.state_size import StateConfigFull, shortened
+from bridge.model.stored.vault_reads import READ, VaultRead, VaultReadAnswer
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Source
-from bridge.operate.unchanged_writes import with_comparison
-from bridge.servers.label_writes import update_existing_state
+from bridge.operate.unchanged_writes import mark_if_value_is_unchanged
+from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -41,45 +41,47 @@ _POLL = 0.1
 _MAX_ERROR = 500
 
 
-def read_through_leader(
+def ask_leader_to_read_vault(
     swarm: Swarm,
     instance: str,
     clock: Callable[[], float],
     secrets: Sequence[str],
     *,
     sleep: Callable[[float], object] = time.sleep,
-) -> FreshPaths:
+) -> VaultReadAnswer:
     """Have the leader read the paths of some secrets now. Raises ``SwarmError``."""
     holder = read_lease_holder(swarm, instance)
     if holder is None or not holder.leads(clock()):
-        return FreshPaths(error="no bridge is running")
+        return VaultReadAnswer(error="no bridge is running")
 
     label = f"{READ}{uuid.uuid4().hex}"
     question = VaultRead(secrets=tuple(secrets), at=timestamp(clock()))
     deadline = clock() + TIMEOUT
     try:
-        if not update_existing_state(swarm, instance, {label: question.write()}, {}):
-            return FreshPaths(error="the state config is gone")
+        if not update_state_config_if_exists(swarm, instance, {label: question.write()}, {}):
+            return VaultReadAnswer(error="the state config is gone")
         while clock() < deadline:
             sleep(_POLL)
-            if answer := _stored_answer(swarm, instance, label):
+            if answer := _leader_answer_in_state_config(swarm, instance, label):
                 return answer
-    except StateFull as error:
-        return FreshPaths(error=error.message)
+    except StateConfigFull as error:
+        return VaultReadAnswer(error=error.message)
     finally:
         with suppress(SwarmError):
-            update_existing_state(swarm, instance, {}, {label: None})
-    return FreshPaths(error=f"the bridge on {holder.host} did not answer within {TIMEOUT:g} s")
+            update_state_config_if_exists(swarm, instance, {}, {label: None})
+    return VaultReadAnswer(error=f"the bridge on {holder.host} did not answer within {TIMEOUT:g} s")
 
 
-def _stored_answer(swarm: Swarm, instance: str, label: str) -> FreshPaths | None:
+def _leader_answer_in_state_config(
+    swarm: Swarm, instance: str, label: str
+) -> VaultReadAnswer | None:
     config = swarm.config(state_config_name(instance)) or {}
     labels = config.get("Spec", {}).get("Labels") or {}
     stored = VaultRead.read(labels.get(label, ""))
     return stored.answer if stored else None
 
 
-def serve_pending_reads(
+def answer_requests_to_read_vault(
     swarm: Swarm,
     desired: Desired,
     world: World,
@@ -103,25 +105,27 @@ def serve_pending_reads(
     for key, question in world.swarm.reads.items():
         label = f"{READ}{key}"
         if question.answer is None:
-            answer = read_paths(desired, question.secrets, read_unless_hung, clock)
+            answer = read_vault_paths_of_secrets(desired, question.secrets, read_unless_hung, clock)
             if vault:
                 servers = vault, swarm
-                answer = with_comparison(answer, question.secrets, desired, world.swarm, servers)
+                answer = mark_if_value_is_unchanged(
+                    answer, question.secrets, desired, world.swarm, servers
+                )
             put = {label: replace(question, answer=answer).write()}
         elif clock() > parse_seconds(question.at) + ABANDONED_AFTER_SECONDS:
             put = {}
         else:
             continue
         with suppress(SwarmError):
-            update_existing_state(swarm, desired.instance, put, {label: question.read_from})
+            update_state_config_if_exists(swarm, desired.instance, put, {label: question.read_from})
 
 
-def read_paths(
+def read_vault_paths_of_secrets(
     desired: Desired,
     secrets: Iterable[str],
     read: Callable[[Source], KvDocument],
     clock: Callable[[], float],
-) -> FreshPaths:
+) -> VaultReadAnswer:
     """Read the paths of some secrets, in their order and each once.
 
     Args:
@@ -142,4 +146,4 @@ def read_paths(
             message = shortened(error.message, _MAX_ERROR)
             if isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere:
                 break
-    return FreshPaths(documents, message, began)
+    return VaultReadAnswer(documents, message, began)

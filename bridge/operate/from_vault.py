@@ -19,12 +19,12 @@ from bridge.model.advice.spelling import RequestChannel
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.requests import Approval
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.vault_reads import FreshPaths
+from bridge.model.stored.vault_reads import VaultReadAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
-from bridge.operate.fresh_read import read_paths
+from bridge.operate.fresh_read import read_vault_paths_of_secrets
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 
@@ -52,7 +52,7 @@ class LabelChanges:
     drop: list[str] = field(default_factory=list)
 
 
-class VaultOperator(Operator):
+class OperatorForVaultRequests(Operator):
     """An operator who acts on one view, and whose labels the caller writes with the answer.
 
     Attributes:
@@ -77,8 +77,8 @@ class VaultOperator(Operator):
 
     def parse_request(self, fields: dict[str, object]) -> VaultRequest:
         """Parse a version's fields. Raises ``BadRequest``."""
-        names = {secret.name for secret in self._secrets(self._view)}
-        names.update(version.secret for version in self._own_versions(""))
+        names = {secret.name for secret in self._desired_secrets(self._view)}
+        names.update(version.secret for version in self._versions_of_this_instance(""))
         return parse_request(fields, sorted(names))
 
     understand = parse_request  # released name
@@ -89,7 +89,7 @@ class VaultOperator(Operator):
         for each in (name, *request.other_secrets):
             part = replace(request, secret=each)
             require_no_later_command(
-                part, self._origin.written, self._own_versions(each), self._view
+                part, self._origin.written, self._versions_of_this_instance(each), self._view
             )
         if request.command == "pause":
             # Without a reason, the later pause stays as it is, so no waiting `resume` can lift it.
@@ -104,23 +104,25 @@ class VaultOperator(Operator):
             name, why, all_waves=request.all_waves, outside_windows=request.outside_windows
         )
 
-    def _own_versions(self, name: str) -> list[SecretVersion]:
+    def _versions_of_this_instance(self, name: str) -> list[SecretVersion]:
         own = (v for v in self._view.versions if v.instance == self._desired.instance)
         return [version for version in own if name in ("", version.secret)]
 
     # --- the version that an approval reaches ----------------------------------------------------
 
-    def _read_paths(self, secrets: Sequence[str]) -> FreshPaths:
+    def _read_paths(self, secrets: Sequence[str]) -> VaultReadAnswer:
         desired = resolve_without_vault(self._desired, self._view)
-        return read_paths(desired, secrets, self._origin.read_versions, self._clock)
+        return read_vault_paths_of_secrets(
+            desired, secrets, self._origin.read_versions, self._clock
+        )
 
-    def _approvals(
-        self, name: str, request: ApprovalRequest, fresh: FreshPaths
+    def _build_approvals(
+        self, name: str, request: ApprovalRequest, fresh: VaultReadAnswer
     ) -> dict[str, Approval]:
         if name and fresh.error:
             # Its writer reads only `done` or `refused`, and would overlook a warning.
             raise BadRequest(fresh.error, hint="write the request again once that path can be read")
-        approvals = super()._approvals(name, request, fresh)
+        approvals = super()._build_approvals(name, request, fresh)
         approval = approvals.get(name)
         if approval and self._only_version not in (None, approval.version):
             raise BadRequest(
@@ -128,7 +130,7 @@ class VaultOperator(Operator):
             )
         return approvals
 
-    def _is_later(self, time: str) -> bool:
+    def _was_written_after_request(self, time: str) -> bool:
         try:
             return parse_nanoseconds(time) > parse_nanoseconds(self._origin.written)
         except ValueError:
@@ -139,10 +141,10 @@ class VaultOperator(Operator):
     def _read_swarm(self) -> SwarmView:
         return self._view
 
-    def _reply(self, *lines: str) -> str:
+    def _format_reply(self, *lines: str) -> str:
         return "\n".join(lines)
 
-    def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
+    def _write_state_labels(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         self.changes = LabelChanges(put, drop or [])
 
 
@@ -150,4 +152,5 @@ __getattr__ = retired_names(__name__)
 
 
 # Former names, which are released.
+VaultOperator = OperatorForVaultRequests
 Origin = RequestOrigin

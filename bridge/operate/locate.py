@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from bridge.model.configuration.desired import Content, Decode, Desired, DesiredSecret, Format
 from bridge.model.configuration.hand_made_names import (
     belongs_to_other_entry,
-    entries_by_exact_name,
+    entry_names_by_hand_made_name,
     match_name,
 )
 from bridge.model.stored.docker_secret import DockerSecret
@@ -61,22 +61,22 @@ def values_in_use(
     desired: Desired, view: SwarmView, node_names: Mapping[str, str], this_node: str, namespace: str
 ) -> Iterator[ValueInUse]:
     """Yield each file of the KV entries for which a service has a hand-made Docker secret."""
-    owners = entries_by_exact_name(desired.secrets)
+    owners = entry_names_by_hand_made_name(desired.secrets)
     for secret in desired.secrets:
         if secret.kind != "kv":
             continue
         for file in secret.names:
-            for docker in hand_made_in_use(secret, file, view):
+            for docker in hand_made_secrets_in_use(secret, file, view):
                 if belongs_to_other_entry(secret, docker.name, owners):
                     continue
                 files = sorted(task_files(docker, view, node_names))
                 files.sort(key=lambda each: each.node != this_node)
-                why = _why_not_copied(secret, file, docker, namespace)
+                why = _why_value_cannot_be_copied(secret, file, docker, namespace)
                 yield ValueInUse(secret, file, docker, tuple(files), why)
                 break
 
 
-def _why_not_copied(
+def _why_value_cannot_be_copied(
     secret: DesiredSecret, file: str, docker: DockerSecret, namespace: str
 ) -> str | None:
     content = secret.content.by_file[file]
@@ -89,17 +89,19 @@ def _why_not_copied(
     return None
 
 
-def hand_made_in_use(secret: DesiredSecret, file: str, view: SwarmView) -> list[DockerSecret]:
+def hand_made_secrets_in_use(
+    secret: DesiredSecret, file: str, view: SwarmView
+) -> list[DockerSecret]:
     """Return the hand-made Docker secrets that services have for a file, the newest first."""
     in_use = []
     for docker in view.hand_made_versions(secret):
         match = match_name(secret, docker.name)
         if match and match.file == file and docker.id in view.services_by_secret:
             in_use.append(docker)
-    return sorted(in_use, key=_order, reverse=True)
+    return sorted(in_use, key=_version_sort_key, reverse=True)
 
 
-def _order(docker: DockerSecret) -> tuple[int, float]:
+def _version_sort_key(docker: DockerSecret) -> tuple[int, float]:
     # The number comes first: a restore of the swarm creates the Docker secrets in any order.
     number = re.search(r"_v(\d+)\Z", docker.name)
     return int(number[1]) if number else 0, docker.created

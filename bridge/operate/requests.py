@@ -15,10 +15,10 @@ from typing import Any
 from bridge import encode
 from bridge.decide.commands.expected_version import ExpectedVersion
 from bridge.decide.commands.requested_version import (
+    ApprovalRefusal,
     ApprovalRequest,
-    NotApproved,
     rotation_path_of,
-    with_unpolled_deletions,
+    with_latest_vault_deletions,
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.trees import tree_of
@@ -35,7 +35,7 @@ from bridge.decide.versions.commands import (
 )
 from bridge.decide.versions.content_change import why_resync_is_impossible
 from bridge.decide.versions.damaged import damage_awaiting_approval
-from bridge.decide.versions.late_writes import unmirrored_writes
+from bridge.decide.versions.late_writes import unmirrored_vault_versions
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.advice.spelling import RequestChannel
@@ -57,7 +57,7 @@ from bridge.model.stored.requests import (
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.state_size import MAX_REASON_LENGTH, shortened
-from bridge.model.stored.vault_reads import FreshPaths
+from bridge.model.stored.vault_reads import VaultReadAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
@@ -65,9 +65,13 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused as RequestRefused  # noqa: PLC0414 - a released path
-from bridge.operate.rollback import uncertain_target_error, with_target, with_target_if_newer
+from bridge.operate.rollback import (
+    choose_rollback_target,
+    uncertain_target_error,
+    with_alternative_rollback_target,
+)
 from bridge.runtime.clock import Clock
-from bridge.servers.label_writes import write_state
+from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
 
 _NO_BRIDGE = (
@@ -126,7 +130,7 @@ class Operator:
         *,
         by: str = "",
         clock: Callable[[], float] | None = None,
-        read_vault: Callable[[Sequence[str]], FreshPaths] | None = None,
+        read_vault: Callable[[Sequence[str]], VaultReadAnswer] | None = None,
     ) -> None:
         self._read_vault = read_vault
         self._swarm = swarm
@@ -145,15 +149,17 @@ class Operator:
         """
         view = self._read_swarm()
         if name:
-            self._versions(view, name)
+            self._versions_of_secret(view, name)
         resume_command = self._spelling.command("resume", name)
         before = view.pauses.get(name)
         if before and before.at and not why:
             paused = encode.line(before.text)
             return f"{name or 'Everything'} is already {paused}; {resume_command} lifts the pause."
-        reason = _stored_reason(shortened(why, MAX_REASON_LENGTH), self._spelling)
+        reason = _validated_reason_text(shortened(why, MAX_REASON_LENGTH), self._spelling)
         pause = Pause(timestamp(self._clock()), reason, self._by)
-        warnings = self._store(view, {pause_label(name): pause.write()}, [resumed_label(name)])
+        warnings = self._write_labels_pausing_if_state_lost(
+            view, {pause_label(name): pause.write()}, [resumed_label(name)]
+        )
         cut = (
             f" The reason was cut to {MAX_REASON_LENGTH:,} characters."
             if len(why) > MAX_REASON_LENGTH
@@ -165,7 +171,7 @@ class Operator:
     def resume(self, name: str, why: str) -> str:
         """Lift a pause, or else undo a rollback; without a name, for all secrets."""
         view = self._read_swarm()
-        names = [name] if name else [secret.name for secret in self._secrets(view)]
+        names = [name] if name else [secret.name for secret in self._desired_secrets(view)]
         if not names:  # the rest of the configuration cannot be read
             names = sorted(
                 {m.secret for m in view.versions if m.instance == self._desired.instance}
@@ -175,8 +181,8 @@ class Operator:
                 f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
                 hint=f"{self._spelling.command('resume')} resumes all",
             )
-        request = self._request(RequestCommand.RESUME, why)
-        by_secret = {n: self._versions(view, n) for n in names}
+        request = self._build_request(RequestCommand.RESUME, why)
+        by_secret = {n: self._versions_of_secret(view, n) for n in names}
         effect = resume_effect(name, request, by_secret, view, spelling=self._spelling)
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
@@ -186,8 +192,10 @@ class Operator:
         }
         if view.has_lost_state(self._desired.instance):
             put |= _LOST_AUDIT_HEAD
-        self._write(put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)])
-        return self._reply(*effect.said) if effect.released else "\n".join(effect.said)
+        self._write_state_labels(
+            put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)]
+        )
+        return self._format_reply(*effect.said) if effect.released else "\n".join(effect.said)
 
     def _outdated_resume_labels(self, view: SwarmView) -> list[str]:
         """Return the labels that name who lifted a pause, once they are old enough.
@@ -218,14 +226,14 @@ class Operator:
             name: OperatorRequest(
                 do=RequestCommand.ADOPT,
                 at=now,
-                why=_stored_reason(why, self._spelling),
+                why=_validated_reason_text(why, self._spelling),
                 by=self._by,
                 adopts=tuple(adopts),
             )
             for name, adopts in found.items()
         }
         put = {f"{REQUEST_PREFIX}{name}": request.write() for name, request in requests.items()}
-        warnings = self._store(self._read_swarm(), put)
+        warnings = self._write_labels_pausing_if_state_lost(self._read_swarm(), put)
         effect = "No service is restarted, so keep the present values valid."
         if restarts:
             effect = f"That restarts {', '.join(sorted(restarts))}. Keep the present values valid."
@@ -233,7 +241,7 @@ class Operator:
             f"The hand-made secrets of {', '.join(found)} will be adopted once a bridge runs with"
             f" this configuration. {effect}"
         )
-        return self._reply(message, *warnings)
+        return self._format_reply(message, *warnings)
 
     def rollback(self, name: str, to: int | str | None, why: str) -> str:
         """Roll services back to a version, and keep them there.
@@ -246,44 +254,49 @@ class Operator:
             WishRefused: There is no such version in the swarm, or none is usable.
         """
         view, fresh = self._read_vault_then_swarm(name)
-        versions = self._versions(view, name)
+        versions = self._versions_of_secret(view, name)
         path = _kv_path(versions)
         document = fresh.documents.get(path) if path else None
-        versions = with_unpolled_deletions(versions, document, self._clock())
-        unmirrored = unmirrored_writes(document, versions)
+        versions = with_latest_vault_deletions(versions, document, self._clock())
+        unmirrored = unmirrored_vault_versions(document, versions)
         is_unchecked = path is not None and document is None
         has_new_value = bool(unmirrored) and not fresh.is_unchanged
         pending = view.wishes.get(name)
 
-        until = self._excludes_writes_until(fresh, unmirrored, is_unchecked=is_unchecked)
-        request = self._request(RequestCommand.ROLLBACK, why, written_until=until)
+        until = self._rollback_cutoff_for_vault_writes(fresh, unmirrored, is_unchecked=is_unchecked)
+        request = self._build_request(RequestCommand.ROLLBACK, why, written_until=until)
         try:
-            request, target = with_target(
+            request, target = choose_rollback_target(
                 request, name, to, versions, pending, vault_is_ahead=has_new_value
             )
         except RequestRefused as refusal:
             if is_unchecked and self._read_vault and to is None:
-                hint = f"{refusal.hint}. {_not_read(name, fresh)}: {_STAY_ON_VERSION_HINT}"
+                hint = (
+                    f"{refusal.hint}. {_vault_not_read_message(name, fresh)}: "
+                    f"{_STAY_ON_VERSION_HINT}"
+                )
                 raise RequestRefused(refusal.message, hint=hint) from None
             raise
         if is_unchecked and to is None:
             if target.declared_unused and self._read_vault:
-                raise uncertain_target_error(target, versions, pending, _not_read(name, fresh))
-            request = with_target_if_newer(request, versions, pending)
+                raise uncertain_target_error(
+                    target, versions, pending, _vault_not_read_message(name, fresh)
+                )
+            request = with_alternative_rollback_target(request, versions, pending)
 
         lines = [describe_rollback(name, request, versions, view)]
         if unmirrored:
             lines.append(f"Version {unmirrored[0].version}, which no service has, is set aside.")
         if is_unchecked and self._read_vault:
-            lines.append(_unchecked_rollback_line(name, request, fresh))
+            lines.append(_warning_for_rollback_without_vault(name, request, fresh))
         identity = target.identity
         self.expected = [
             ExpectedVersion(secret=name, version=identity.version, created=identity.created)
         ]
-        return self._submit(name, request, versions, view, "\n".join(lines))
+        return self._submit_request(name, request, versions, view, "\n".join(lines))
 
-    def _excludes_writes_until(
-        self, fresh: FreshPaths, unmirrored: Sequence[Identity], *, is_unchecked: bool
+    def _rollback_cutoff_for_vault_writes(
+        self, fresh: VaultReadAnswer, unmirrored: Sequence[Identity], *, is_unchecked: bool
     ) -> str | None:
         """Return ``OperatorRequest.written_until`` for a rollback."""
         if is_unchecked:
@@ -303,9 +316,9 @@ class Operator:
             WishRefused: No version is set aside, no roll is blocked, and no service was moved away.
         """
         view = self._read_swarm()
-        by_secret = {each: self._versions(view, each) for each in (name, *more)}
+        by_secret = {each: self._versions_of_secret(view, each) for each in (name, *more)}
         together = tuple(sorted(by_secret)) if len(by_secret) > 1 else ()
-        request = self._request(RequestCommand.RETRY, why, together=together)
+        request = self._build_request(RequestCommand.RETRY, why, together=together)
         lines = []
         for each, versions in by_secret.items():
             lines.append(self._effect_of_retry(each, versions, view))
@@ -315,7 +328,7 @@ class Operator:
             f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
             for n in by_secret
         }
-        return self._reply(*lines, *self._store(view, put))
+        return self._format_reply(*lines, *self._write_labels_pausing_if_state_lost(view, put))
 
     def _effect_of_retry(
         self, name: str, versions: Sequence[SecretVersion], view: SwarmView
@@ -344,8 +357,10 @@ class Operator:
             WishRefused: It is not a leased credential, or services could not follow.
         """
         view = self._read_swarm()
-        versions = self._versions(view, name)
-        secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
+        versions = self._versions_of_secret(view, name)
+        secret = next(
+            (secret for secret in self._desired_secrets(view) if secret.name == name), None
+        )
         _require_rotatable(name, secret, revoke=at_once or first)
         pause = pause_of(view.pauses, name)
         if first and pause:
@@ -358,7 +373,7 @@ class Operator:
             message = "the state config is gone: nothing would replace the revoked credential"
             raise RequestRefused(message, hint="run `vault-bridge resume` first")
         newest = versions[0].identity.version if versions else 0
-        request = self._request(
+        request = self._build_request(
             RequestCommand.ROTATE, why, to=newest, at_once=at_once or first, first=first
         )
         revocation = "; the current credentials will be revoked first" if first and newest else ""
@@ -370,7 +385,7 @@ class Operator:
                 " or until the credential in use expires; `--revoke-first` does not wait."
                 f" `vault-bridge approve {name} --outside-windows` lets it begin now."
             )
-        return self._submit(name, request, versions, view, reply)
+        return self._submit_request(name, request, versions, view, reply)
 
     def resync(self, name: str, why: str) -> str:
         """Request that the current version is recreated with the present configuration.
@@ -379,8 +394,10 @@ class Operator:
             WishRefused: It is a leased credential, or no longer in the configuration.
         """
         view = self._read_swarm()
-        versions = self._versions(view, name)
-        secret = next((secret for secret in self._secrets(view) if secret.name == name), None)
+        versions = self._versions_of_secret(view, name)
+        secret = next(
+            (secret for secret in self._desired_secrets(view) if secret.name == name), None
+        )
         if secret is None:
             raise RequestRefused(f"{name} is not in the configuration")
         refusal = why_resync_is_impossible(secret)
@@ -389,8 +406,8 @@ class Operator:
         if versions and not versions[0].quarantined and versions[0].shape == secret.content.shape:
             return f"{versions[0].docker_name} has the configured content already: nothing changes."
         message = f"The current version of {name} will be recreated with the present configuration."
-        request = self._request(RequestCommand.RESYNC, why, shape=secret.content.shape)
-        return self._submit(name, request, versions, view, message)
+        request = self._build_request(RequestCommand.RESYNC, why, shape=secret.content.shape)
+        return self._submit_request(name, request, versions, view, message)
 
     def approve(
         self, name: str, why: str, *, all_waves: bool = False, outside_windows: bool = False
@@ -415,35 +432,39 @@ class Operator:
         view, fresh = self._read_vault_then_swarm(name)
         # Without a limit it can mean nothing else, even if no poll has seen the value yet.
         is_for_damage = is_plain and self._desired.max_services is None
-        if is_for_damage and not self._may_be_damaged(name, view, fresh):
+        if is_for_damage and not self._may_have_damaged_version(name, view, fresh):
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
             created="",
             at=timestamp(self._clock()),
-            why=_stored_reason(why, self._spelling),
+            why=_validated_reason_text(why, self._spelling),
             by=self._by,
             all_waves=all_waves,
             outside_windows=outside_windows,
             damaged=is_for_damage,
         )
         request = ApprovalRequest(
-            terms=terms, swarm=view, is_after_request=self._is_later, has_no_options=is_plain
+            terms=terms,
+            swarm=view,
+            is_after_request=self._was_written_after_request,
+            has_no_options=is_plain,
         )
-        approvals = self._approvals(name, request, fresh)
+        approvals = self._build_approvals(name, request, fresh)
         unchecked = self._unread_path_warnings(
             name, view, fresh, "a newer write there needs another approval"
         )
         if not name:
-            unchecked += self._damaged_lines(view)
+            unchecked += self._messages_about_damaged_values(view)
         if not approvals:
             raise self._nothing_to_approve_error(
                 name, view, unchecked, outside_windows=outside_windows
             )
         put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
-        warnings = self._store(view, put)
+        warnings = self._write_labels_pausing_if_state_lost(view, put)
         lines = [
-            _approved_line(n, approval, view, self._spelling) for n, approval in approvals.items()
+            _approval_message(n, approval, view, self._spelling)
+            for n, approval in approvals.items()
         ]
         self.expected = [
             ExpectedVersion(secret=n, version=approval.version, created=approval.created)
@@ -454,21 +475,23 @@ class Operator:
     def _nothing_to_approve_error(
         self, name: str, view: SwarmView, unchecked: Sequence[str], *, outside_windows: bool
     ) -> RequestRefused:
-        is_leased = any(s.name == name and s.leased for s in self._secrets(view))
+        is_leased = any(s.name == name and s.leased for s in self._desired_secrets(view))
         hint = "request a new credential first, by `rotate` or `lease.rotate_on`"
         return RequestRefused(
             f"no version of {name or 'any secret'} waits for approval",
             hint=" ".join(unchecked) or (hint if is_leased and outside_windows else ""),
         )
 
-    def _may_be_damaged(self, name: str, view: SwarmView, fresh: FreshPaths) -> bool:
+    def _may_have_damaged_version(self, name: str, view: SwarmView, fresh: VaultReadAnswer) -> bool:
         """Return whether a secret has a version that is held as damaged, or is yet to be read."""
         versions = view.versions_of(self._desired.instance, name)
         path = _kv_path(versions)
         document = fresh.documents.get(path) if path else None
-        return bool(damage_awaiting_approval(name, view) or unmirrored_writes(document, versions))
+        return bool(
+            damage_awaiting_approval(name, view) or unmirrored_vault_versions(document, versions)
+        )
 
-    def _damaged_lines(self, view: SwarmView) -> list[str]:
+    def _messages_about_damaged_values(self, view: SwarmView) -> list[str]:
         return [
             f"{name} looks damaged, and needs {self._spelling.command('approve', name)}."
             for name in sorted(view.verdicts)
@@ -485,7 +508,7 @@ class Operator:
             raise RequestRefused(f"{for_windows} is for one secret", hint="name it")
         if self._desired.max_services is not None or all_waves or (outside_windows and has_windows):
             return
-        if not name and (damaged := self._damaged_lines(self._read_swarm())):
+        if not name and (damaged := self._messages_about_damaged_values(self._read_swarm())):
             raise RequestRefused("a damaged value is approved only by name", hint=" ".join(damaged))
         message = "nothing waits for approval: there is no `limits.max_services`"
         if outside_windows:
@@ -495,32 +518,38 @@ class Operator:
             hint += f", and {for_windows} for those that wait for a window"
         raise RequestRefused(message, hint=hint)
 
-    def _approvals(
-        self, name: str, request: ApprovalRequest, fresh: FreshPaths
+    def _build_approvals(
+        self, name: str, request: ApprovalRequest, fresh: VaultReadAnswer
     ) -> dict[str, Approval]:
         """Return the approvals of one secret, or of all. Raises ``RequestRefused`` only for one."""
         view = request.swarm
-        secrets = {secret.name: secret for secret in self._secrets_concerned(name, view)}
+        secrets = {secret.name: secret for secret in self._named_secret_or_all_in_use(name, view)}
         approvals = {}
         for each in secrets or filter(None, [name]):
             secret = secrets.get(each)
-            result = request.resolve(secret, self._versions(view, each), _document(secret, fresh))
+            result = request.resolve(
+                secret, self._versions_of_secret(view, each), _fresh_kv_metadata_of(secret, fresh)
+            )
             if isinstance(result, Approval):
                 approvals[each] = merge_with_earlier_approval(result, view.approvals.get(each))
-            elif isinstance(result, NotApproved) and name:
+            elif isinstance(result, ApprovalRefusal) and name:
                 raise RequestRefused(result.message, hint=result.hint)
         return approvals
 
     def _unread_path_warnings(
-        self, name: str, view: SwarmView, fresh: FreshPaths, effect: str
+        self, name: str, view: SwarmView, fresh: VaultReadAnswer, effect: str
     ) -> list[str]:
         """Return the warning about paths that were not read, if there are any."""
-        secrets = self._secrets_concerned(name, view)
-        names = [s.name for s in secrets if rotation_path_of(s) and _document(s, fresh) is None]
+        secrets = self._named_secret_or_all_in_use(name, view)
+        names = [
+            s.name
+            for s in secrets
+            if rotation_path_of(s) and _fresh_kv_metadata_of(s, fresh) is None
+        ]
         if not (names and self._read_vault):
             return []
         subject = names[0] if len(names) == 1 else f"{len(names)} secrets"
-        return [f"{_not_read(subject, fresh)}: {effect}."]
+        return [f"{_vault_not_read_message(subject, fresh)}: {effect}."]
 
     def expect_latest_writes(self, name: str) -> list[str]:
         """Let ``--wait`` await what Vault has now; return the warnings to print."""
@@ -528,10 +557,10 @@ class Operator:
         if is_leased or any(each.is_named for each in self.expected):
             return []  # the request has named its version, or the bridge issues it
         view, fresh = self._read_vault_then_swarm(name)
-        for secret in self._secrets_concerned(name, view):
+        for secret in self._named_secret_or_all_in_use(name, view):
             document = fresh.documents.get(secret.source)
             versions = view.versions_of(self._desired.instance, secret.name)
-            for write in unmirrored_writes(document, versions)[:1]:
+            for write in unmirrored_vault_versions(document, versions)[:1]:
                 self.expected.append(
                     ExpectedVersion(
                         secret=secret.name,
@@ -551,48 +580,50 @@ class Operator:
         if any(secret.name == name for secret in self._desired.secrets):
             raise RequestRefused(f"{name} is in the configuration: take it out there first")
         view = self._read_swarm()
-        request = self._request(RequestCommand.FORGET, why)
+        request = self._build_request(RequestCommand.FORGET, why)
         afterwards = replace(view, wishes={**view.wishes, name: request})
-        if any(secret.name == name for secret in self._secrets(afterwards)):
+        if any(secret.name == name for secret in self._desired_secrets(afterwards)):
             raise RequestRefused(
                 f"services ask for {name} or refer to it: take it out of them first"
             )
-        versions = self._versions(view, name)
+        versions = self._versions_of_secret(view, name)
         message = "\n".join(_effects_of_forget(name, versions, self._desired, view))
-        holder = self._holder()
+        holder = self._leader_lease_holder()
         if holder and holder.leads(self._clock()) and not holder.has_configuration(self._desired):
             message += (
                 f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
                 " still in it: let it read the new one (SIGHUP), and repeat this."
             )
-        return self._submit(name, request, versions, view, message)
+        return self._submit_request(name, request, versions, view, message)
 
     # --- the servers -----------------------------------------------------------------------------
 
-    def _read_vault_then_swarm(self, name: str) -> tuple[SwarmView, FreshPaths]:
+    def _read_vault_then_swarm(self, name: str) -> tuple[SwarmView, VaultReadAnswer]:
         """Read the paths of one secret, or of all, and then the swarm."""
         self._read_began = self._clock()
         has_no_path = any(s.name == name and not rotation_path_of(s) for s in self._desired.secrets)
         if self._read_vault is None or has_no_path:
-            return self._read_swarm(), FreshPaths()
+            return self._read_swarm(), VaultReadAnswer()
         names = (
-            [name] if name else [s.name for s in self._secrets_concerned("", self._read_swarm())]
+            [name]
+            if name
+            else [s.name for s in self._named_secret_or_all_in_use("", self._read_swarm())]
         )
         fresh = self._read_vault(names)
         return self._read_swarm(), fresh
 
-    def _is_later(self, time: str) -> bool:
+    def _was_written_after_request(self, time: str) -> bool:
         """Return whether something was written while the command waited for its read.
 
         A time in the future only shows that Vault's clock is ahead.
         """
         return self._read_began < parse_seconds(time) <= self._clock()
 
-    def _secrets_concerned(self, name: str, view: SwarmView) -> list[DesiredSecret]:
+    def _named_secret_or_all_in_use(self, name: str, view: SwarmView) -> list[DesiredSecret]:
         """Return the secret with this name, or without one all that services have."""
         if name:
-            return [secret for secret in self._secrets(view) if secret.name == name]
-        return [secret for secret in self._secrets(view) if secret.services]
+            return [secret for secret in self._desired_secrets(view) if secret.name == name]
+        return [secret for secret in self._desired_secrets(view) if secret.services]
 
     def _read_swarm(self) -> SwarmView:
         desired = self._desired
@@ -600,17 +631,17 @@ class Operator:
             self._swarm, desired.instance, self._clock(), rollout=desired.rollout
         )
 
-    def _holder(self) -> LeaderLeaseHolder | None:
+    def _leader_lease_holder(self) -> LeaderLeaseHolder | None:
         """Return the bridge that leads, or was the last to lead."""
         return read_lease_holder(self._swarm, self._desired.instance)
 
-    def _secrets(self, view: SwarmView) -> tuple[DesiredSecret, ...]:
+    def _desired_secrets(self, view: SwarmView) -> tuple[DesiredSecret, ...]:
         """Return the configured secrets, and those of trees that are mirrored and used."""
         return resolve_without_vault(self._desired, view).secrets
 
-    def _versions(self, view: SwarmView, name: str) -> list[SecretVersion]:
+    def _versions_of_secret(self, view: SwarmView, name: str) -> list[SecretVersion]:
         """Return the mirrored versions of a secret, newest first. Raises ``NoSuchSecret``."""
-        secrets = self._secrets(view)
+        secrets = self._desired_secrets(view)
         configured = next((s for s in secrets if s.name == name), None)
         versions = [
             version
@@ -627,16 +658,16 @@ class Operator:
             )
         return versions
 
-    def _request(self, do: RequestCommand, why: str, **more: Any) -> OperatorRequest:
+    def _build_request(self, do: RequestCommand, why: str, **more: Any) -> OperatorRequest:
         return OperatorRequest(
             do=do,
             at=timestamp(self._clock()),
-            why=_stored_reason(why, self._spelling),
+            why=_validated_reason_text(why, self._spelling),
             by=self._by,
             **more,
         )
 
-    def _submit(
+    def _submit_request(
         self,
         name: str,
         request: OperatorRequest,
@@ -648,11 +679,11 @@ class Operator:
         put = {
             f"{REQUEST_PREFIX}{name}": merge_with_pending(request, view.wishes.get(name)).write()
         }
-        warnings = self._store(view, put)
+        warnings = self._write_labels_pausing_if_state_lost(view, put)
         effects = command_warnings(name, request, versions, view, spelling=self._spelling)
-        return self._reply(message, *effects, *warnings)
+        return self._format_reply(message, *effects, *warnings)
 
-    def _store(
+    def _write_labels_pausing_if_state_lost(
         self, view: SwarmView, put: dict[str, str], drop: list[str] | None = None
     ) -> tuple[str, ...]:
         """Write the labels of any command but ``resume``; return the warnings to print.
@@ -661,22 +692,24 @@ class Operator:
         secrets takes its place: nobody knows which of them were paused.
         """
         if not view.has_lost_state(self._desired.instance):
-            self._write(put, drop)
+            self._write_state_labels(put, drop)
             return ()
         # It is dated before the request, since only a later rollback overrides a pause.
         pause = Pause(timestamp(view.as_of), "the state config was lost", self._by)
-        self._write({pause_label(""): pause.write()} | _LOST_AUDIT_HEAD | put, drop)
+        self._write_state_labels({pause_label(""): pause.write()} | _LOST_AUDIT_HEAD | put, drop)
         return (_PAUSED_AFTER_LOSS.format(resume=self._spelling.command("resume")),)
 
-    def _reply(self, *lines: str) -> str:
+    def _format_reply(self, *lines: str) -> str:
         """Join the lines to print, adding a note if no bridge is running."""
-        holder = self._holder()
+        holder = self._leader_lease_holder()
         has_leader = holder is not None and holder.leads(self._clock())
         warning = () if has_leader else (_NO_BRIDGE,)
         return "\n".join((*lines, *warning))
 
-    def _write(self, put: dict[str, str], drop: list[str] | None = None) -> None:
-        write_state(self._swarm, self._desired.instance, put, dict.fromkeys(drop or []))
+    def _write_state_labels(self, put: dict[str, str], drop: list[str] | None = None) -> None:
+        write_state_config_labels(
+            self._swarm, self._desired.instance, put, dict.fromkeys(drop or [])
+        )
         self.has_requested |= any(label.startswith(REQUEST_PREFIX) for label in put)
 
 
@@ -686,19 +719,23 @@ def _kv_path(versions: Sequence[SecretVersion]) -> Source | None:
     return next((source for source in sources if not source.leased), None)
 
 
-def _document(secret: DesiredSecret | None, fresh: FreshPaths) -> KvDocument | None:
+def _fresh_kv_metadata_of(
+    secret: DesiredSecret | None, fresh: VaultReadAnswer
+) -> KvDocument | None:
     path = rotation_path_of(secret) if secret else None
     return fresh.documents.get(path) if path else None
 
 
-def _not_read(subject: str, fresh: FreshPaths) -> str:
+def _vault_not_read_message(subject: str, fresh: VaultReadAnswer) -> str:
     cause = fresh.error or "the running bridge has another configuration"
     return f"Vault was not read for {subject} ({encode.line(cause)})"
 
 
-def _unchecked_rollback_line(name: str, request: OperatorRequest, fresh: FreshPaths) -> str:
+def _warning_for_rollback_without_vault(
+    name: str, request: OperatorRequest, fresh: VaultReadAnswer
+) -> str:
     line = (
-        f"{_not_read(name, fresh)}, so recent writes and deletions are unchecked."
+        f"{_vault_not_read_message(name, fresh)}, so recent writes and deletions are unchecked."
         " Whatever was written before now stays out."
     )
     if request.target_if_newer:
@@ -710,7 +747,7 @@ def _unchecked_rollback_line(name: str, request: OperatorRequest, fresh: FreshPa
     return line
 
 
-def _stored_reason(why: str, spelling: RequestChannel) -> str:
+def _validated_reason_text(why: str, spelling: RequestChannel) -> str:
     """Return a reason to store, with ``?`` for invalid UTF-8. Raises ``ReasonTooLong``."""
     if len(why) > MAX_REASON_LENGTH:
         raise ReasonTooLong(
@@ -747,7 +784,9 @@ def _effects_of_forget(
             yield f"The credential of {version.docker_name} stays valid until it expires."
 
 
-def _approved_line(name: str, approval: Approval, view: SwarmView, spelling: RequestChannel) -> str:
+def _approval_message(
+    name: str, approval: Approval, view: SwarmView, spelling: RequestChannel
+) -> str:
     line = f"Version {approval.version} of {name} may be rolled"
     verdict = damage_awaiting_approval(name, view)
     if verdict and approval.covers(verdict.identity):

@@ -8,11 +8,11 @@ from dataclasses import replace
 from bridge.decide.versions.commands import (
     advice_without_rollback_target,
     default_rollback_target,
-    destroyed_hint,
-    destroyed_message,
+    destroyed_version_message,
+    hint_to_force_rollback,
     previous_unfailed_version,
     requested_rollback_target,
-    to_option_value,
+    rollback_argument_for,
 )
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
@@ -25,7 +25,7 @@ from bridge.model.versions.documents import Deletion
 from bridge.operate.refusal import RequestRefused
 
 
-def with_target(
+def choose_rollback_target(
     request: OperatorRequest,
     name: str,
     to: int | str | None,
@@ -48,7 +48,7 @@ def with_target(
     else:
         request = replace(request, to=to)
 
-    target = _available_target(request, name, versions)
+    target = _require_usable_rollback_target(request, name, versions)
     if target.deletion and to is None:
         raise RequestRefused(_deletion_message(target), hint=_hint_after_deletion(target, versions))
     if target.deletion:
@@ -56,12 +56,12 @@ def with_target(
     return request, target
 
 
-def with_target_if_newer(
+def with_alternative_rollback_target(
     request: OperatorRequest, versions: Sequence[SecretVersion], pending: OperatorRequest | None
 ) -> OperatorRequest:
     """Let the leader correct a target that was chosen without Vault.
 
-    See ``retargeted_rollback``.
+    See ``rollback_with_corrected_target``.
     """
     target = default_rollback_target(versions, pending, vault_is_ahead=True)
     if target is None or target.docker_name == request.secret:
@@ -82,19 +82,22 @@ def uncertain_target_error(
         "so its value may be revoked."
         " Nothing was requested"
     )
-    hint = f"if that value is still valid, {_command(target, versions)} returns to it"
+    hint = f"if that value is still valid, {_rollback_command_text(target, versions)} returns to it"
     current = default_rollback_target(versions, pending, vault_is_ahead=True)
     if current and current != target:
-        stay = f"{_command(current, versions)} stays on {current.name.with_version_word()}"
+        stay = (
+            f"{_rollback_command_text(current, versions)} stays on "
+            f"{current.name.with_version_word()}"
+        )
         hint = f"{stay}, and keeps a recent write out; or, {hint}"
     return RequestRefused(message, hint=hint)
 
 
-def _command(target: SecretVersion, versions: Sequence[SecretVersion]) -> str:
-    return f"`vault-bridge rollback {target.secret} --to {to_option_value(target, versions)}`"
+def _rollback_command_text(target: SecretVersion, versions: Sequence[SecretVersion]) -> str:
+    return f"`vault-bridge rollback {target.secret} --to {rollback_argument_for(target, versions)}`"
 
 
-def _available_target(
+def _require_usable_rollback_target(
     request: OperatorRequest, name: str, versions: Sequence[SecretVersion]
 ) -> SecretVersion:
     to = request.to
@@ -150,7 +153,7 @@ def _rollback_target(
 
 def _deletion_message(version: SecretVersion) -> str:
     if version.deletion == Deletion.DESTROYED:
-        return destroyed_message(version)
+        return destroyed_version_message(version)
     return f"{version.name.with_version_word()} is deleted in Vault, and no earlier one is usable"
 
 
@@ -160,7 +163,7 @@ def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersio
     older = rollback_targets(versions, deleted, HandoutPurpose.COMMAND, lambda _: facts)
     earlier = [version for version in older if version.declared_unused and not version.has_failed]
     if not earlier:
-        return destroyed_hint(deleted)
+        return hint_to_force_rollback(deleted)
     number = earlier[0].identity.version
     return (
         f"{earlier[0].name.with_version_word()} was declared unused; "

@@ -13,23 +13,23 @@ from typing import Generic, TypeVar
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime.logs import Log
-from bridge.runtime.text_files import pem_path, read_text
+from bridge.runtime.text_files import path_loadable_by_openssl, read_text
 
 _T = TypeVar("_T")
 
 
-class BadWebFile(BridgeError):
+class UnusableHttpServerFile(BridgeError):
     """A file of the HTTP server cannot be used."""
 
     exit_code = Exit.USAGE
 
 
-class ReloadedFromFiles(Generic[_T]):
+class AutoReloadedValue(Generic[_T]):
     """A value loaded from files, and reloaded when one of them changes.
 
     Args:
         files: Paths to watch.
-        load: Reads the files. Raises ``BadWebFile``.
+        load: Reads the files. Raises ``UnusableHttpServerFile``.
         log: A structlog logger, which gets one line when the files become unusable.
     """
 
@@ -37,26 +37,26 @@ class ReloadedFromFiles(Generic[_T]):
         self._files = files
         self._load = load
         self._log = log
-        self._last_stamps: object = self._stamps()
+        self._last_stamps: object = self._file_fingerprints()
         self._value = load()
 
     def __call__(self) -> _T:
         """Return the current value, or the last good one while the files are unusable."""
-        stamps = self._stamps()
+        stamps = self._file_fingerprints()
         if stamps != self._last_stamps:
             self._last_stamps = stamps
             try:
                 self._value = self._load()
-            except BadWebFile as error:
+            except UnusableHttpServerFile as error:
                 self._log.warning(Event.HTTP_FILE_REJECTED, message=str(error))
         return self._value
 
-    def _stamps(self) -> tuple[object, ...]:
+    def _file_fingerprints(self) -> tuple[object, ...]:
         """Return each file's inode, modification time and size; a symlink may get a new target."""
-        return tuple(_stamp(path) for path in self._files)
+        return tuple(_file_fingerprint(path) for path in self._files)
 
 
-def _stamp(path: str) -> object:
+def _file_fingerprint(path: str) -> object:
     try:
         stat = Path(path).stat()
     except OSError:
@@ -73,18 +73,22 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(pem_path(cert_file), pem_path(key_file), password=_refuse_password)
+        context.load_cert_chain(
+            path_loadable_by_openssl(cert_file),
+            path_loadable_by_openssl(key_file),
+            password=_reject_encrypted_key,
+        )
     except FileNotFoundError:
         missing = next(
             (name for name in (cert_file, key_file) if not Path(name).exists()), cert_file
         )
-        raise BadWebFile(f"{missing} is not there", hint=_TLS_HINT) from None
+        raise UnusableHttpServerFile(f"{missing} is not there", hint=_TLS_HINT) from None
     except PermissionError:
         unreadable = cert_file if not os.access(cert_file, os.R_OK) else key_file
-        raise BadWebFile(f"{unreadable} may not be read", hint=_TLS_HINT) from None
+        raise UnusableHttpServerFile(f"{unreadable} may not be read", hint=_TLS_HINT) from None
     except (OSError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__
-        raise BadWebFile(
+        raise UnusableHttpServerFile(
             f"{cert_file} and {key_file} cannot be used together ({reason})", hint=_TLS_HINT
         ) from None
     return context
@@ -95,7 +99,7 @@ _TLS_HINT = (
 )
 
 
-def _refuse_password() -> str:
+def _reject_encrypted_key() -> str:
     """Refuse an encrypted key; OpenSSL would prompt for its password on the terminal."""
     raise ValueError("the key has a password")
 
@@ -111,9 +115,11 @@ class Token:
         try:
             content = read_text(file).strip().encode()
         except OSError as error:
-            raise BadWebFile(f"cannot read {file} ({error.strerror})", hint=_TOKEN_HINT) from None
+            raise UnusableHttpServerFile(
+                f"cannot read {file} ({error.strerror})", hint=_TOKEN_HINT
+            ) from None
         if not content:
-            raise BadWebFile(f"{file} is empty", hint=_TOKEN_HINT)
+            raise UnusableHttpServerFile(f"{file} is empty", hint=_TOKEN_HINT)
         self._content = content
 
     def accepts(self, authorization: str) -> bool:
@@ -140,4 +146,5 @@ _TOKEN_HINT = "it holds the token that each request must bring, see `http.token_
 
 
 # Former names, which are released.
-Followed = ReloadedFromFiles
+BadWebFile = UnusableHttpServerFile
+Followed = AutoReloadedValue

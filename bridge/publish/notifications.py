@@ -23,7 +23,7 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, ReceiverState, messages_of
-from bridge.runtime.counters import Counters, Delivery
+from bridge.runtime.counters import Counters, NotificationOutcome
 from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.receiver import send
 
@@ -58,7 +58,7 @@ class DeliveryQueue:
     def __init__(
         self,
         receiver: Receiver,
-        counts: Counters[Delivery],
+        counts: Counters[NotificationOutcome],
         log: Log,
         deliver: Deliver = send,
         pauses: tenacity.wait.wait_base = RETRY_PAUSES,
@@ -94,7 +94,7 @@ class DeliveryQueue:
         try:
             self._queue.put_nowait((message, self._clock()))
         except queue.Full:
-            self._counts.add(Delivery.DROPPED)
+            self._counts.add(NotificationOutcome.DROPPED)
             if not self._dropping:
                 self._log.warning(
                     Event.NOTIFICATIONS_DROPPED,
@@ -128,9 +128,9 @@ class DeliveryQueue:
             self._retry_until = posted_at + MAX_RETRY_SECONDS
             try:
                 self._retrying(self._attempt_delivery, message)
-                self._counts.add(Delivery.DELIVERED)
+                self._counts.add(NotificationOutcome.DELIVERED)
             except Exception as error:  # noqa: BLE001 - the next message may still be delivered
-                self._counts.add(Delivery.GIVEN_UP)
+                self._counts.add(NotificationOutcome.GIVEN_UP)
                 is_expected = isinstance(error, NotDelivered)
                 error_message = (
                     str(error) if is_expected else f"unexpected error: {describe_traceback(error)}"
@@ -141,7 +141,7 @@ class DeliveryQueue:
         try:
             self._deliver(self._receiver, message)
         except NotDelivered as error:
-            self._counts.add(Delivery.FAILED)
+            self._counts.add(NotificationOutcome.FAILED)
             self._log_failure(str(error))
             raise
         if self._failing:
@@ -168,7 +168,9 @@ class NotificationSink:
 
     name = "notifications"
 
-    def __init__(self, log: Log, counts: Counters[Delivery], deliver: Deliver = send) -> None:
+    def __init__(
+        self, log: Log, counts: Counters[NotificationOutcome], deliver: Deliver = send
+    ) -> None:
         self._log = log
         self._counts = counts
         self._deliver = deliver

@@ -164,7 +164,7 @@ class _Listener:
 
     def _listen(self) -> None:
         """Serve until closed. Raises ``OSError`` or ``BridgeError`` if the server cannot start."""
-        from bridge.publish.http_files import ReloadedFromFiles, Token, server_context  # noqa: PLC0415
+        from bridge.publish.http_files import AutoReloadedValue, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC_PATHS  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
         from bridge.report.http.answers import HttpResponse  # noqa: PLC0415
@@ -172,13 +172,13 @@ class _Listener:
         settings = self.settings
         tls_files = settings.cert_file, settings.key_file
         tls_context = (
-            ReloadedFromFiles(tls_files, lambda: server_context(*tls_files), self._log)
+            AutoReloadedValue(tls_files, lambda: server_context(*tls_files), self._log)
             if settings.cert_file
             else None
         )
         token_file = settings.token_file
         token = (
-            ReloadedFromFiles((token_file,), lambda: Token(token_file), self._log)
+            AutoReloadedValue((token_file,), lambda: Token(token_file), self._log)
             if token_file
             else None
         )
@@ -266,10 +266,10 @@ def is_allowed_host(host: str, listens_on: str) -> bool:
         return False
     if not host or listens_on in _ALL_INTERFACES or name == listens_on.lower().rstrip("."):
         return True
-    return name == "localhost" or name.endswith(".localhost") or _is_address(name)
+    return name == "localhost" or name.endswith(".localhost") or _is_ip_address(name)
 
 
-def _is_address(name: str) -> bool:
+def _is_ip_address(name: str) -> bool:
     try:
         ipaddress.ip_address(name)
     except ValueError:

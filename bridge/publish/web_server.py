@@ -98,7 +98,7 @@ class _Connection(H11Protocol):
         self._deadline = loop.call_later(CONNECTION_TIMEOUT, self.slots.abort, self)
         self.slots.take(self, transport)
         if self.secure is None:
-            self._begin(transport)
+            self._start_http_protocol(transport)
         elif not transport.is_closing():
             cast("asyncio.ReadTransport", transport).pause_reading()
             self._handshake = loop.create_task(self._start_tls(transport, self.secure))
@@ -117,9 +117,9 @@ class _Connection(H11Protocol):
             self.slots.abort(self)
             self._release_slot()
         else:
-            self._begin(secured)
+            self._start_http_protocol(secured)
 
-    def _begin(self, transport: asyncio.BaseTransport) -> None:
+    def _start_http_protocol(self, transport: asyncio.BaseTransport) -> None:
         self._begun = True
         super().connection_made(cast("asyncio.Transport", transport))
         if self._early_data:

@@ -16,16 +16,16 @@ from bridge.decide.status.conditions import build_condition, last_change_at
 from bridge.decide.status.findings import findings_of
 from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.refusals import (
-    refusal_blocking_next_version,
-    refusal_hold,
-    stored_revocation_holds,
+    hold_for_refused_write,
+    holds_for_stored_revocation_failures,
+    refused_write_blocking_next_version,
 )
 from bridge.decide.status.services import service_condition, task_counts
 from bridge.decide.status.status_row import (
     ServiceOfSecret,
     StatusRow,
     services_of_secret,
-    unserved_services,
+    services_unable_to_get_secret,
 )
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
@@ -33,7 +33,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
 from bridge.model.stored.refusals import RefusedWrite
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 
 
 def condition_of(
@@ -75,7 +75,7 @@ def services_without(
 ) -> dict[str, Sequence[ServiceCondition]]:
     """Return the conditions of services that do not get a requested secret, by secret name."""
     by_secret: dict[str, Sequence[ServiceCondition]] = {}
-    for name, users in unserved_services(holds, context).items():
+    for name, users in services_unable_to_get_secret(holds, context).items():
         built = (service_condition(u, (), context.swarm, status=None, lost_tasks=()) for u in users)
         by_secret[name] = tuple(replace(condition, tasks=None) for condition in built)
     return by_secret
@@ -110,27 +110,29 @@ def show_refusals(
 ) -> tuple[list[Condition], list[Hold]]:
     """Return the conditions with the refusals stored in the swarm, and the holds to add."""
     shown: list[Condition] = []
-    new_holds = list(stored_revocation_holds(holds, swarm))
+    new_holds = list(holds_for_stored_revocation_failures(holds, swarm))
     held = {hold.secret for hold in holds if not hold.waits}
     unrevoked = {h.secret: h for h in (*holds, *new_holds) if h.reason == Reason.REVOCATION_FAILED}
     for condition in conditions:
-        refusal = refusal_blocking_next_version(condition.name, swarm)
+        refusal = refused_write_blocking_next_version(condition.name, swarm)
         unknown = inferred and condition.vault_version is None
         if refusal is None or not (unknown or condition.state == State.ROLLING):
             shown.append(_with_unrevoked(condition, unrevoked.get(condition.name)))
             continue
         shown.append(_with_refusal(condition, refusal))
         if condition.name not in held:
-            new_holds.append(refusal_hold(condition.name, refusal))
+            new_holds.append(hold_for_refused_write(condition.name, refusal))
     return shown, new_holds
 
 
 def with_stale_deploys(conditions: Iterable[Condition], decision: Decision) -> Iterator[Condition]:
     """Yield the conditions with lost releases and warnings, where nothing worse is reported."""
-    lost = grouped((h.secret, h) for h in decision.holds if h.reason == Reason.RELEASE_ROLLED_BACK)
+    lost = group_by_key(
+        (h.secret, h) for h in decision.holds if h.reason == Reason.RELEASE_ROLLED_BACK
+    )
     notices = [notice for notice in decision.notices if notice.reason == Reason.STALE_DEPLOY]
     repairs = {notice.secret for notice in notices if notice.waits}
-    warnings = grouped((notice.secret, notice.message) for notice in notices)
+    warnings = group_by_key((notice.secret, notice.message) for notice in notices)
     for condition in conditions:
         if condition.name in lost:
             yield _with_lost_releases(condition, lost[condition.name])

@@ -39,18 +39,20 @@ def print_findings(findings: Iterable[Finding], console: Console) -> None:
         text = encode.line(f"{location}{finding.where}: {head}")
         first, *rest = wrapped(text, console.width - _WIDTH) if console.is_terminal else [text]
         gap = " " * (_WIDTH - len(finding.level))
-        _print(Text.assemble((finding.level, _STYLES[finding.level]), gap, first), console)
+        _print_unwrapped(
+            Text.assemble((finding.level, _STYLES[finding.level]), gap, first), console
+        )
         for line in rest:
-            _print(Text(f"{'':<{_WIDTH}}{line}"), console)
+            _print_unwrapped(Text(f"{'':<{_WIDTH}}{line}"), console)
         for line in verbatim:
-            _print(Text(line.strip()), console)
+            _print_unwrapped(Text(line.strip()), console)
     if any(map(lacks_rights, findings)):
         lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
-        _print(Text("\n" + "\n".join(lines)), console)
-    _print(Text(f"\n{findings_summary(findings)}", style="bold"), console)
+        _print_unwrapped(Text("\n" + "\n".join(lines)), console)
+    _print_unwrapped(Text(f"\n{findings_summary(findings)}", style="bold"), console)
 
 
-def _print(line: Text, console: Console) -> None:
+def _print_unwrapped(line: Text, console: Console) -> None:
     console.print(line, soft_wrap=True)
 
 

@@ -9,7 +9,7 @@ from bridge.model.reasons import State
 from bridge.report.next_step import next_step
 
 
-def unshown_instance_holds(
+def instance_holds_not_in_conditions(
     conditions: Collection[Condition], holds: Iterable[Hold]
 ) -> Iterator[Hold]:
     """Yield the holds that apply to the whole instance and need an operator.
@@ -21,7 +21,7 @@ def unshown_instance_holds(
             yield hold
 
 
-def condition_of_instance(hold: Hold) -> Condition:
+def condition_from_instance_hold(hold: Hold) -> Condition:
     """Turn a hold that applies to the whole instance into a condition with an empty name.
 
     The code that displays secrets can then display this hold too.
@@ -38,7 +38,7 @@ def condition_of_instance(hold: Hold) -> Condition:
 
 def instance_holds_json(holds: Iterable[Hold]) -> dict[str, list[dict[str, str]]]:
     """Return ``{"holds": [...]}`` with the holds of the whole instance that need an operator."""
-    conditions = map(condition_of_instance, _instance_holds(holds))
+    conditions = map(condition_from_instance_hold, _instance_holds(holds))
     entries = [
         {"reason": str(c.reason), "message": c.message, "to_do": next_step(c)} for c in conditions
     ]

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.status.advice import advice_steps_for, steps_for_unchecked
-from bridge.model.advice.sentences import format_steps, linked_sentences, operator_sentence
+from bridge.decide.status.advice import advice_for_unchecked_credential, advice_steps_for
+from bridge.model.advice.sentences import format_steps, operator_sentence, sentences_with_then_or
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.text.times import timestamp
@@ -42,7 +42,7 @@ def step_sentences(
     if service is None:
         service = sole_affected_service(condition, cause or condition.root_reason)
     steps = advice_steps_for(condition, cause, service=service)
-    return linked_sentences(
+    return sentences_with_then_or(
         steps, lambda step: operator_sentence(step, name or condition.name, service)
     )
 
@@ -55,10 +55,10 @@ def without_lease_ids(condition: Condition) -> Condition:
 
 def affected_services(condition: Condition) -> list[str]:
     """Return the names of the services that the root cause of a secret's state applies to."""
-    return _services_with(condition, condition.root_reason)
+    return _services_affected_by(condition, condition.root_reason)
 
 
-def _services_with(condition: Condition, cause: Reason) -> list[str]:
+def _services_affected_by(condition: Condition, cause: Reason) -> list[str]:
     names = []
     for service in condition.services:
         reasons = [service.reason]
@@ -71,7 +71,7 @@ def _services_with(condition: Condition, cause: Reason) -> list[str]:
 
 def sole_affected_service(condition: Condition, cause: Reason) -> str:
     """Return the name of the service that a cause applies to; empty for none, or several."""
-    names = _services_with(condition, cause)
+    names = _services_affected_by(condition, cause)
     return names[0] if len(names) == 1 else ""
 
 
@@ -88,9 +88,9 @@ def with_deadline(step: str, condition: Condition) -> str:
     return step
 
 
-def step_for_unchecked(condition: Condition, *, name: str = "") -> str:
+def step_for_unchecked_credential(condition: Condition, *, name: str = "") -> str:
     """Return advice for a secret whose ``precheck`` setting does not test the credential in use.
 
     The advice says how to get the credential tested. It is empty if there is nothing to do.
     """
-    return format_steps(steps_for_unchecked(condition), name or condition.name)
+    return format_steps(advice_for_unchecked_credential(condition), name or condition.name)

@@ -41,7 +41,7 @@ _Result = Callable[[], object]
 
 
 @dataclass(slots=True)
-class _State:
+class _SharedCancellationState:
     """The state that all cancellations of one loop share.
 
     Attributes:
@@ -79,7 +79,7 @@ class Cancellation:
         self._clock = clock
         self._hasty = hasty
         self._in_place = False
-        self._state = _State()
+        self._state = _SharedCancellationState()
         self.progress = clock()
 
     def with_condition(self, lost: Callable[[], bool], *, hasty: bool = False) -> Cancellation:
@@ -169,7 +169,7 @@ class Cancellation:
         """Sleep. Raises ``Cancelled``."""
         self.raise_if_cancelled()
         deadline = self._clock() + seconds
-        with self._wakeup_mailbox() as answers:
+        with self._mailbox_woken_by_cancel() as answers:
             while (left := deadline - self._clock()) > 0:
                 self._next_answer(answers, min(left, LEASE_CHECK_INTERVAL))
                 self.raise_if_cancelled()
@@ -195,9 +195,12 @@ class Cancellation:
                 results.append(call())
                 answers.put(lambda: None)
             except BaseException as error:  # noqa: BLE001 - re-raised in the waiting thread
-                answers.put(_raises(error))
+                answers.put(_result_that_raises(error))
 
-        with self._wakeup_mailbox() as answers, self.grace() if write else contextlib.nullcontext():
+        with (
+            self._mailbox_woken_by_cancel() as answers,
+            self.grace() if write else contextlib.nullcontext(),
+        ):
             threading.Thread(target=work, daemon=True).start()
             while (answer := self._next_answer(answers, LEASE_CHECK_INTERVAL)) is None:
                 try:
@@ -219,7 +222,7 @@ class Cancellation:
         return max(at, entered) + seconds - self._clock()
 
     @contextlib.contextmanager
-    def _wakeup_mailbox(self) -> Generator[Mailbox[_Result | None]]:
+    def _mailbox_woken_by_cancel(self) -> Generator[Mailbox[_Result | None]]:
         """Yield a mailbox that ``cancel`` also wakes."""
         answers: Mailbox[_Result | None] = Mailbox()
         self._state.waiting.append(answers)
@@ -238,7 +241,7 @@ class Cancellation:
         return None
 
 
-def _raises(error: BaseException) -> _Result:
+def _result_that_raises(error: BaseException) -> _Result:
     def answer() -> None:
         raise error
 

@@ -21,7 +21,7 @@ class RequestOutcome(StrEnum):
     GIVEN_UP = "given_up"  # the bridge cancelled it, after a stop or a lost lease
 
 
-class Delivery(StrEnum):
+class NotificationOutcome(StrEnum):
     """The result of a notification, or of an attempt to deliver it."""
 
     DELIVERED = "delivered"
@@ -57,9 +57,10 @@ class Counters(Generic[E]):
 
 VAULT = Counters(RequestOutcome)
 ENGINE = Counters(RequestOutcome)
-NOTIFICATIONS = Counters(Delivery)
+NOTIFICATIONS = Counters(NotificationOutcome)
 """All notifications of this process."""
 
 
 # Former names, which are released.
+Delivery = NotificationOutcome
 Ending = RequestOutcome

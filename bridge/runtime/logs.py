@@ -99,7 +99,9 @@ def configure(
     _configure(stream, LEVELS[level or "info"], lambda: _renderers(as_text, colours))
 
 
-def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -> None:
+def configure_for_progress_display(
+    stream: Stream, write: Callable[[Mapping[str, Any]], str]
+) -> None:
     """Configure logging for a command that displays its own progress.
 
     Args:
@@ -121,12 +123,12 @@ def configure_brief(stream: Stream, write: Callable[[Mapping[str, Any]], str]) -
 def _configure(stream: Stream, level: int, render: Callable[[], list[Any]]) -> None:
     unfailing = cast("TextIO", _NeverRaisingStream(stream))
     with _lock:
-        _pending_setup[:] = [lambda: _set_up(unfailing, level, render())]
+        _pending_setup[:] = [lambda: _configure_structlog(unfailing, level, render())]
     # The SDKs never log responses, and log requests only if that is enabled.
     logging.basicConfig(level=logging.ERROR, stream=unfailing, force=True)
 
 
-def bind_identity(instance: str, bridge: str) -> None:
+def add_instance_and_bridge_to_logs(instance: str, bridge: str) -> None:
     """Add ``instance`` and ``bridge`` to every later log line, in all threads."""
     _identity_fields.update(instance=instance, bridge=bridge)
 
@@ -181,8 +183,8 @@ def _renderers(as_text: bool, colours: bool) -> list[Any]:
     if as_text:
         plain = structlog.dev.plain_traceback
         return [
-            _without_records,
-            _for_terminal,
+            _drop_or_flatten_evidence,
+            _escape_control_characters,
             structlog.dev.ConsoleRenderer(colors=colours, exception_formatter=plain),
         ]
     return [
@@ -191,12 +193,12 @@ def _renderers(as_text: bool, colours: bool) -> list[Any]:
     ]
 
 
-def _for_terminal(_logger: object, _method: str, line: Any) -> Any:
+def _escape_control_characters(_logger: object, _method: str, line: Any) -> Any:
     """Escape control characters, since structlog quotes only strings with spaces or quotes."""
     return {key: encode.line(v) if isinstance(v, str) else v for key, v in line.items()}
 
 
-def _without_records(_logger: object, _method: str, line: Any) -> Any:
+def _drop_or_flatten_evidence(_logger: object, _method: str, line: Any) -> Any:
     """Drop evidence records whose act has its own log line, and flatten the rest for reading."""
     import structlog
 
@@ -214,7 +216,7 @@ _TEXT_FIELDS = ("secret", "service", "version", "former", "command", "name", "re
 """The fields of a record, and of its ``asked_by``, that the text format shows."""
 
 
-def _set_up(stream: TextIO, level: int, renderers: list[Any]) -> None:
+def _configure_structlog(stream: TextIO, level: int, renderers: list[Any]) -> None:
     import structlog
 
     structlog.configure(
@@ -231,6 +233,7 @@ def _set_up(stream: TextIO, level: int, renderers: list[Any]) -> None:
 
 
 # Former names, which are released.
+configure_brief = configure_for_progress_display
 where = describe_traceback
 let_go = discard_unwritable_output
-identify = bind_identity
+identify = add_instance_and_bridge_to_logs

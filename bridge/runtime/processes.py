@@ -12,7 +12,7 @@ from pathlib import Path
 _PR_SET_NO_NEW_PRIVS = 38
 
 
-def this_process() -> str:
+def unique_id_of_this_process() -> str:
     """Return an id by which other processes on the same kernel can detect this one's exit.
 
     It consists of the kernel's boot id, the pid namespace, the pid and, since pids are reused, the
@@ -20,7 +20,7 @@ def this_process() -> str:
     """
     try:
         pid = Path("/proc/self").readlink().name
-        return f"{_boot_and_namespace()}/{pid}/{_start_time(pid)}"
+        return f"{_own_boot_id_and_pid_namespace()}/{pid}/{_start_time(pid)}"
     except (OSError, ValueError, IndexError):
         return ""
 
@@ -61,7 +61,7 @@ def has_exited(process: str) -> bool:
     """Return whether a process is known to have exited; False if it is not visible from here."""
     try:
         boot, namespace, pid, started = process.split("/")
-        if f"{boot}/{namespace}" != _boot_and_namespace():
+        if f"{boot}/{namespace}" != _own_boot_id_and_pid_namespace():
             return False
         _start_time("1")  # raises if other users' processes are hidden: no exit is provable
         try:
@@ -95,12 +95,12 @@ def this_container(mounts: Path = Path("/proc/self/mountinfo")) -> str:
     return next((match.group(1) for match in matches if match), "")
 
 
-def namespace_of(process: str) -> str:
+def boot_and_pid_namespace_of(process: str) -> str:
     """Return a process's kernel and pid namespace; a container gets a new one at each start."""
     return process.rpartition("/")[0].rpartition("/")[0]
 
 
-def _boot_and_namespace() -> str:
+def _own_boot_id_and_pid_namespace() -> str:
     boot = Path("/proc/sys/kernel/random/boot_id").read_text("ascii").strip()
     namespace = Path("/proc/self/ns/pid").readlink().name
     return f"{boot}/{namespace}"
@@ -113,5 +113,7 @@ def _start_time(pid: str) -> str:
 
 
 # Former names, which are released.
+this_process = unique_id_of_this_process
+namespace_of = boot_and_pid_namespace_of
 has_ended = has_exited
 is_launched = was_started_by_launcher

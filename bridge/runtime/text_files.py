@@ -44,7 +44,7 @@ def read_bytes(file: File, *, limit: int = MAX_FILE_BYTES) -> bytes:
 
 def decode(content: bytes, *, errors: str = "strict") -> str:
     """Decode a file's content as ``read_text`` does. Raises ``NotText``."""
-    return "".join(_decoded(iter((content,)), errors))
+    return "".join(_decode_chunks(iter((content,)), errors))
 
 
 def read_lines(file: File, *, errors: str = "strict", limit: int = MAX_FILE_BYTES) -> Iterator[str]:
@@ -55,7 +55,7 @@ def read_lines(file: File, *, errors: str = "strict", limit: int = MAX_FILE_BYTE
         limit: The maximum number of characters in one line.
     """
     rest = ""
-    for text in _decoded(_chunks(file), errors):
+    for text in _decode_chunks(_chunks(file), errors):
         first, *others = text.split("\n")
         rest += first
         if len(rest) > limit:
@@ -79,7 +79,7 @@ def _chunks(file: File) -> Iterator[bytes]:
         yield from _chunks(stream)
 
 
-def _decoded(chunks: Iterator[bytes], errors: str) -> Iterator[str]:
+def _decode_chunks(chunks: Iterator[bytes], errors: str) -> Iterator[str]:
     chunk = next(chunks, b"")
     encoding = _encoding(chunk)
     decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
@@ -115,7 +115,7 @@ _pem_copies: dict[str, int] = {}
 _pem_lock = threading.Lock()
 
 
-def pem_path(path: str) -> str:
+def path_loadable_by_openssl(path: str) -> str:
     """Return a path from which OpenSSL can load a PEM file, whatever its encoding.
 
     That is ``path`` itself for plain UTF-8, and for a folder or an unreadable file, which the TLS
@@ -141,3 +141,7 @@ def pem_path(path: str) -> str:
         else:
             _pem_copies[path] = os.dup(copy.fileno())
         return f"/proc/self/fd/{_pem_copies[path]}"
+
+
+# Former names, which are released.
+pem_path = path_loadable_by_openssl

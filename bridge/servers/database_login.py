@@ -28,7 +28,7 @@ MASK = "..."
 
 
 @dataclass(frozen=True, slots=True)
-class _Refusal(Exception):
+class _DatabaseLoginError(Exception):
     """A login error from the server; ``of_credential`` if the credential is at fault."""
 
     text: str
@@ -54,10 +54,10 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
     user, password = str(fields.get("username", "")), str(fields.get("password", ""))
     if not password:
         hint = "take `precheck` out of its entry: it is for users with a password"
-        raise _inconclusive(precheck, "the role makes no password", hint)
+        raise _inconclusive_precheck_error(precheck, "the role makes no password", hint)
     try:
         _LOGINS[precheck.engine](precheck, user, password)
-    except _Refusal as refusal:
+    except _DatabaseLoginError as refusal:
         message = " ".join(mask_values(refusal.text, [password]).split())
         message = message.replace(user, MASK) if user else message
         if worked_before and (refusal.of_credential or refusal.maybe_of_host):
@@ -66,12 +66,16 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
             message += ": either the user is not for the bridge's host, or its password is wrong"
         if refusal.of_credential:
             return f"{precheck.engine} refuses the new credential: {message}"
-        raise _inconclusive(precheck, message, refusal.hint) from None
+        raise _inconclusive_precheck_error(precheck, message, refusal.hint) from None
     except ImportError:
         extra = f"vault-swarm-bridge[{precheck.engine}]"
-        raise _inconclusive(precheck, "its driver is missing", f"install {extra}") from None
+        raise _inconclusive_precheck_error(
+            precheck, "its driver is missing", f"install {extra}"
+        ) from None
     except Exception as error:  # noqa: BLE001 - a driver's error, whose text may hold anything
-        raise _inconclusive(precheck, _unreachable(error.__cause__ or error)) from None
+        raise _inconclusive_precheck_error(
+            precheck, _describe_connection_error(error.__cause__ or error)
+        ) from None
     return ""
 
 
@@ -80,11 +84,11 @@ def why_unreachable(host: str, port: int) -> str | None:
     try:
         socket.create_connection((host, port), TIMEOUT).close()
     except (OSError, UnicodeError) as error:
-        return _unreachable(error)
+        return _describe_connection_error(error)
     return None
 
 
-def _unreachable(error: BaseException) -> str:
+def _describe_connection_error(error: BaseException) -> str:
     if isinstance(error, socket.gaierror | UnicodeError):
         return "its name is not known on the bridge's networks"
     return f"it cannot be reached ({type(error).__name__})"
@@ -98,13 +102,13 @@ def has_driver(engine: Engine) -> bool:
 _DRIVERS = {Engine.POSTGRESQL: "pg8000", Engine.MYSQL: "pymysql"}
 
 
-def _inconclusive(precheck: Precheck, cause: str, hint: str = "") -> VaultRefused:
+def _inconclusive_precheck_error(precheck: Precheck, cause: str, hint: str = "") -> VaultRefused:
     message = f"the new credential could not be tried at {precheck}: {cause}"
     return VaultRefused(Reason.PRECHECK_FAILED, message, hint=hint)
 
 
 def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
-    """Log in to PostgreSQL; raise ``_Refusal`` with its error if that fails."""
+    """Log in to PostgreSQL; raise ``_DatabaseLoginError`` with its error if that fails."""
     import pg8000.native  # noqa: PLC0415 - an extra
 
     context: Any = {Tls.DISABLE: False, Tls.PREFER: None, Tls.REQUIRE: True}.get(precheck.tls)
@@ -127,7 +131,9 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
         text = ": ".join(str(details[key]) for key in "MD" if key in details)
         if may_mean_unknown_database(details):
             text += " (PgBouncer: a wrong credential, or a database in `precheck` that it lacks)"
-        raise _Refusal(text or "it gives no reason", refuses_credential(details, user)) from None
+        raise _DatabaseLoginError(
+            text or "it gives no reason", refuses_credential(details, user)
+        ) from None
 
 
 def _run_test_query(connection: Any) -> None:
@@ -163,7 +169,7 @@ An account is a user and a host. The server answers both cases alike, to hide wh
 
 
 def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
-    """Log in to MySQL or MariaDB; raise ``_Refusal`` with its error if that fails."""
+    """Log in to MySQL or MariaDB; raise ``_DatabaseLoginError`` with its error if that fails."""
     import pymysql  # noqa: PLC0415 - an extra
 
     context: ssl.SSLContext | None = None
@@ -187,14 +193,18 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
     except pymysql.err.MySQLError as error:
         number, text = error.args[:2] if len(error.args) > 1 else (0, str(error))
         if isinstance(error.__context__, socket.gaierror):
-            text = _unreachable(error.__context__)
+            text = _describe_connection_error(error.__context__)
         if number in _ACCESS_DENIED:
             hint = "let the role create users for that host too, or take `precheck` out"
-            raise _Refusal(str(text), of_credential=False, hint=hint, maybe_of_host=True) from None
-        raise _Refusal(str(text) or type(error).__name__, number in _CREDENTIAL_ERRORS) from None
+            raise _DatabaseLoginError(
+                str(text), of_credential=False, hint=hint, maybe_of_host=True
+            ) from None
+        raise _DatabaseLoginError(
+            str(text) or type(error).__name__, number in _CREDENTIAL_ERRORS
+        ) from None
     except RuntimeError:  # without TLS the driver needs another package to encrypt the password
         text = "it takes this password over TLS only, or with the package `cryptography` installed"
-        raise _Refusal(text, of_credential=False) from None
+        raise _DatabaseLoginError(text, of_credential=False) from None
     connection.close()
 
 

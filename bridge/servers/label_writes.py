@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from bridge.errors import NameTaken, OutOfSequence
-from bridge.model.stored.marks import masked_marks
+from bridge.model.stored.marks import labels_with_engine_errors_masked
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.state_size import fit_labels_to_limit
 from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
@@ -36,7 +36,7 @@ def write_labels(
         secret = swarm.secret(secret_id)
         labels = dict(secret["Spec"].get("Labels") or {})
         wanted = {key: value for key, value in {**labels, **put}.items() if key not in drop}
-        wanted |= masked_marks(wanted)
+        wanted |= labels_with_engine_errors_masked(wanted)
         if wanted == labels:
             return
         try:
@@ -54,7 +54,7 @@ _TRIES = 5
 _STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
 
 
-def write_refusals(
+def store_refused_writes(
     swarm: WritableSwarm,
     instance: str,
     stored: Mapping[str, RefusedWrite],
@@ -72,20 +72,22 @@ def write_refusals(
     }
     drop = {f"{REFUSED_WRITE}{name}": None for name in stored.keys() - wanted.keys()}
     if put or drop:
-        update_existing_state(swarm, instance, put, drop)
+        update_state_config_if_exists(swarm, instance, put, drop)
 
 
-def update_existing_state(
+def update_state_config_if_exists(
     swarm: WritableSwarm, instance: str, put: Mapping[str, str], drop: Mapping[str, str | None]
 ) -> bool:
-    """Do as ``write_state``, but never create the config: that would lift ``StateLost``.
+    """Write labels of the state config, but never create it: that would lift ``StateLost``.
 
     Somebody may have removed it since the bridge last read it.
     """
-    return write_state(swarm, instance, put, drop, only_if={f"{PREFIX}instance": instance})
+    return write_state_config_labels(
+        swarm, instance, put, drop, only_if={f"{PREFIX}instance": instance}
+    )
 
 
-def write_state(
+def write_state_config_labels(
     swarm: WritableSwarm,
     instance: str,
     put: Mapping[str, str],
@@ -139,3 +141,8 @@ def _apply_changes(
         key: value for key, value in labels.items() if key not in drop or key in changed_by_others
     }
     return kept | {key: value for key, value in put.items() if key not in changed_by_others}
+
+
+# Former names, which are released.
+write_refusals = store_refused_writes
+write_state = write_state_config_labels

@@ -11,7 +11,7 @@ import threading
 import requests
 
 from bridge.model.configuration.probe import Probe
-from bridge.servers.tls import TlsAdapter, client_context, tls_reason
+from bridge.servers.tls import TlsAdapter, client_context, tls_failure_reason
 
 
 class ProbeAttempt:
@@ -79,11 +79,14 @@ class ProbeAttempt:
                 ) as answer:
                     status = answer.status_code
             except requests.exceptions.SSLError as error:
-                return f"the certificate of its URL is not accepted ({tls_reason(error)})"
+                return f"the certificate of its URL is not accepted ({tls_failure_reason(error)})"
             except requests.exceptions.Timeout:
                 return f"its URL did not answer within {probe.timeout:g} s"
             except (requests.exceptions.RequestException, OSError, ValueError) as error:
-                return f"its URL cannot be reached ({tls_reason(error) or type(error).__name__})"
+                return (
+                    "its URL cannot be reached "
+                    f"({tls_failure_reason(error) or type(error).__name__})"
+                )
         return "" if status == probe.expect else f"its URL answered with status {status}"
 
 

@@ -107,7 +107,7 @@ def url_warnings(receiver: Receiver) -> tuple[str, ...]:
         warnings.append("the host in its URL cannot be resolved from here")
     secure = service.secure_protocol
     has_secure = secure and service.schema not in ((secure,) if isinstance(secure, str) else secure)
-    if has_secure and not service.secure and not is_loopback(_host(service)):
+    if has_secure and not service.secure and not is_loopback(_host_of_apprise_service(service)):
         warnings.append(f"{service.schema}:// crosses the network in clear text")
     if not service.verify_certificate:
         warnings.append(
@@ -148,7 +148,7 @@ def apprise_service_for(receiver: Receiver) -> Any:
             hint="its scheme says what kind of receiver it is, as in slack:// or mailtos://",
         )
     service.redirects = False  # an allowed host must not redirect to another one
-    _check_allowed(service, receiver)
+    _require_allowed_url(service, receiver)
     return service
 
 
@@ -165,21 +165,21 @@ def _read_url(file: str) -> str:
     return lines[0]
 
 
-def _check_allowed(service: Any, receiver: Receiver) -> None:
+def _require_allowed_url(service: Any, receiver: Receiver) -> None:
     schemes = receiver.schemes or SCHEMES
     if service.schema not in schemes:
         raise NotDelivered(
             f"{receiver.url_file}: {service.schema}:// is not allowed",
             hint="name it in `schemes` of the entry, if it is meant",
         )
-    host = _host(service)
-    if receiver.hosts and host and not _is_allowed(host, receiver):
+    host = _host_of_apprise_service(service)
+    if receiver.hosts and host and not _is_host_allowed(host, receiver):
         raise NotDelivered(f"{receiver.url_file}: the host in its URL is none of `hosts`")
     if getattr(service, "template", None):
         raise NotDelivered(f"{receiver.url_file}: `template` in its URL would read another file")
 
 
-def _host(service: Any) -> str:
+def _host_of_apprise_service(service: Any) -> str:
     """Return the host that a URL names; empty if the service has a fixed one, like Slack."""
     host = getattr(service, "smtp_host", None)
     if not host and "host" in service.template_tokens:
@@ -187,7 +187,7 @@ def _host(service: Any) -> str:
     return str(host or "").lower().strip("[]")
 
 
-def _is_allowed(host: str, receiver: Receiver) -> bool:
+def _is_host_allowed(host: str, receiver: Receiver) -> bool:
     return any(fnmatchcase(host, pattern.lower()) for pattern in receiver.hosts)
 
 
@@ -198,7 +198,7 @@ def _refuse_link_local(service: Any, receiver: Receiver) -> None:
         NotDelivered: The host is link-local, multicast or unspecified.
         OSError: The host cannot be resolved.
     """
-    host = _host(service)
+    host = _host_of_apprise_service(service)
     if not host or receiver.hosts:
         return
     for *_, address in socket.getaddrinfo(host, None):

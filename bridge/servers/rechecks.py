@@ -57,7 +57,7 @@ class _Login:
     refusal: str | None = None
 
 
-class Rechecks:
+class PeriodicLoginChecks:
     """Keeps the logins of valid generations in memory only (I6), and tries them at intervals.
 
     Args:
@@ -126,7 +126,7 @@ class Rechecks:
             if now < login.listed_at + KEEP_UNLISTED_SECONDS
         }
         for precheck, logins in by_database.items():
-            self._start_if_due(precheck, logins, now)
+            self._start_login_checks_if_due(precheck, logins, now)
         return refusals
 
     def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, UncheckedCause]:
@@ -142,31 +142,33 @@ class Rechecks:
                 causes.setdefault(version.secret, UncheckedCause.INCONCLUSIVE)
         return causes
 
-    def _start_if_due(self, precheck: Precheck, logins: Sequence[_Login], now: float) -> None:
+    def _start_login_checks_if_due(
+        self, precheck: Precheck, logins: Sequence[_Login], now: float
+    ) -> None:
         due = self._due.setdefault(precheck, now + precheck.every)
         running = self._threads.get(precheck)
         if now < due or (running and running.is_alive()):
             return
         self._due[precheck] = now + precheck.every
         self._threads[precheck] = thread = threading.Thread(
-            target=self._try_all, args=(precheck, logins), name="precheck", daemon=True
+            target=self._try_all_logins, args=(precheck, logins), name="precheck", daemon=True
         )
         thread.start()
 
-    def _try_all(self, precheck: Precheck, logins: Sequence[_Login]) -> None:
+    def _try_all_logins(self, precheck: Precheck, logins: Sequence[_Login]) -> None:
         before = [login.inconclusive for login in logins]
-        refused = [login for login in logins if _refusal(precheck, login)]
+        refused = [login for login in logins if _login_refusal(precheck, login)]
         if refused:
             time.sleep(CONFIRM_AFTER)
         # The results are published together, so that a service gets all replacements in one update.
-        confirmations = [_refusal(precheck, login) for login in refused]
+        confirmations = [_login_refusal(precheck, login) for login in refused]
         for login, refusal in zip(refused, confirmations, strict=True):
             login.refusal = refusal
         if refused or before != [login.inconclusive for login in logins]:
             self._wake()
 
 
-def _refusal(precheck: Precheck, login: _Login) -> str | None:
+def _login_refusal(precheck: Precheck, login: _Login) -> str | None:
     """Log in; return the database's refusal, or None if it accepts or the result proves nothing."""
     url = str(precheck)
     try:
@@ -179,3 +181,7 @@ def _refusal(precheck: Precheck, login: _Login) -> str | None:
     # If `precheck` was changed, it may name a server that never had the user.
     login.inconclusive = login.accepted_by not in (None, url)
     return None if login.inconclusive else refusal or None
+
+
+# Former names, which are released.
+Rechecks = PeriodicLoginChecks

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
-from bridge.runtime.text_files import pem_path
+from bridge.runtime.text_files import path_loadable_by_openssl
 
 
 class UnusablePem(OSError):
@@ -32,32 +32,36 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     # As Go's clients do, trust an intermediate CA that is given. Python 3.13's default context also
     # sets VERIFY_X509_STRICT, which refuses CAs that `vault` and `docker` accept.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    with _loading(ca_file):
+    with _translating_pem_errors(ca_file):
         if not ca_file:
             context.load_default_certs()
             context.load_verify_locations(DEFAULT_CA_BUNDLE_PATH)
         elif Path(ca_file).is_dir():
             for file in filter(Path.is_file, Path(ca_file).rglob("*")):
                 with suppress(OSError):  # not every file there is a certificate
-                    context.load_verify_locations(pem_path(str(file)))
+                    context.load_verify_locations(path_loadable_by_openssl(str(file)))
         else:
-            context.load_verify_locations(pem_path(ca_file))
+            context.load_verify_locations(path_loadable_by_openssl(ca_file))
     if cert_file:
-        with _loading(f"{cert_file} with the key {key_file or cert_file}"):
-            context.load_cert_chain(pem_path(cert_file), pem_path(key_file) or None, _no_password)
+        with _translating_pem_errors(f"{cert_file} with the key {key_file or cert_file}"):
+            context.load_cert_chain(
+                path_loadable_by_openssl(cert_file),
+                path_loadable_by_openssl(key_file) or None,
+                _refuse_encrypted_key,
+            )
     return context
 
 
 @contextmanager
-def _loading(files: str) -> Iterator[None]:
+def _translating_pem_errors(files: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        cause = tls_reason(error) or error.strerror
+        cause = tls_failure_reason(error) or error.strerror
         raise UnusablePem(errno.EINVAL, f"{files} cannot be loaded as PEM: {cause}") from None
 
 
-def _no_password() -> NoReturn:
+def _refuse_encrypted_key() -> NoReturn:
     """Refuse an encrypted key, for whose password OpenSSL would prompt on the terminal."""
     raise OSError(errno.EINVAL, "the key has a password; store it without one")
 
@@ -92,7 +96,7 @@ def cause_chain(error: BaseException | None) -> Iterator[BaseException]:
         error = error.__cause__ or error.__context__ or wrapped
 
 
-def tls_reason(error: BaseException) -> str:
+def tls_failure_reason(error: BaseException) -> str:
     """Return OpenSSL's reason for a TLS failure; empty for any other error."""
     for cause in cause_chain(error):
         if isinstance(cause, UnusablePem):
@@ -113,12 +117,12 @@ class TlsProblem(Enum):
 
 
 def tls_problem(reason: str) -> TlsProblem | None:
-    """Return the kind of a ``tls_reason``; None if it is unknown."""
+    """Return the kind of a ``tls_failure_reason``; None if it is unknown."""
     return next((problem for problem in TlsProblem if re.search(problem.value, reason)), None)
 
 
 def tls_hint(reason: str, section: str) -> str:
-    """Return the remedy for a ``tls_reason``, naming keys of the given configuration section."""
+    """Return the remedy for a ``tls_failure_reason``, naming keys of a configuration section."""
     problem = tls_problem(reason)
     return (_HINTS[problem] if problem else _DEFAULT_HINT).format(section)
 
@@ -136,4 +140,5 @@ _DEFAULT_HINT = (
 
 
 # Former names, which are released.
+tls_reason = tls_failure_reason
 causes = cause_chain

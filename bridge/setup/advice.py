@@ -56,7 +56,7 @@ def rollout_safety_advice(
     update: Json = spec.get("UpdateConfig") or {}
     start_first = update.get("Order") == "start-first"
     tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
-    yield from _shared_data_advice(spec, tasks)
+    yield from _concurrent_writers_advice(spec, tasks)
     if is_worker:
         return  # it is down between runs anyway, and Swarm's rollback would undo every update
     parallelism = parallelism_of(update)
@@ -72,10 +72,12 @@ def rollout_safety_advice(
         )
         yield f"a rotation interrupts it, because {downtime}"
     if looked:
-        yield from _health_advice(
+        yield from _missing_health_check_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
         )
-    yield from _slow_health_advice(spec["TaskTemplate"].get("ContainerSpec") or {}, image, timeout)
+    yield from _slow_health_check_advice(
+        spec["TaskTemplate"].get("ContainerSpec") or {}, image, timeout
+    )
     if update.get("FailureAction", "pause") == "pause":
         yield (
             "while no bridge runs, a rollout that fails stays paused half-way. Set"
@@ -94,7 +96,7 @@ def wrong_value_advice(spec: Json, image: Json | None, tasks: int, *, has_room: 
     Without a delay, Swarm may replace the last old task before the first new one has failed.
     """
     update: Json = spec.get("UpdateConfig") or {}
-    may_grow = has_room and "Replicated" in spec["Mode"] and not _data_paths(spec, image)
+    may_grow = has_room and "Replicated" in spec["Mode"] and not _writable_data_paths(spec, image)
     if not tasks or (tasks == 1 and not may_grow):
         return None
     keys = []
@@ -113,7 +115,7 @@ def wrong_value_advice(spec: Json, image: Json | None, tasks: int, *, has_room: 
     )
 
 
-def _data_paths(spec: Json, image: Json | None) -> list[str]:
+def _writable_data_paths(spec: Json, image: Json | None) -> list[str]:
     volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
     return [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
 
@@ -141,7 +143,7 @@ def _downtime_advice(
             " `update_config: {parallelism: 1}`"
         )
     why = "its one task stops before the next one starts"
-    if paths := _data_paths(spec, image):
+    if paths := _writable_data_paths(spec, image):
         text = (
             f"{why}. Keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"
@@ -173,9 +175,9 @@ def second_restart_message(aliases: Sequence[str]) -> str:
     )
 
 
-def _shared_data_advice(spec: Json, tasks: int) -> Iterator[str]:
+def _concurrent_writers_advice(spec: Json, tasks: int) -> Iterator[str]:
     """Yield one warning for all settings that let two tasks write to a volume at once."""
-    paths = _shared_paths(spec, ".Task.ID", ".Task.Name")
+    paths = _describe_mounts_shared_by_tasks(spec, ".Task.ID", ".Task.Name")
     causes, fixes = [], []
     for key, name in (("UpdateConfig", "update_config"), ("RollbackConfig", "rollback_config")):
         if (spec.get(key) or {}).get("Order") == "start-first":
@@ -188,7 +190,7 @@ def _shared_data_advice(spec: Json, tasks: int) -> Iterator[str]:
         fixes.append("`stop_grace_period: 50s` or less")
     limit = (spec["TaskTemplate"].get("Placement") or {}).get("MaxReplicas")
     may_share_node = tasks > 1 and limit != 1 and "Replicated" in spec["Mode"]
-    if may_share_node and (of_all_slots := _shared_paths(spec, ".Task.")):
+    if may_share_node and (of_all_slots := _describe_mounts_shared_by_tasks(spec, ".Task.")):
         if not causes:
             paths = of_all_slots
         causes.append("replicas may share a node")
@@ -201,7 +203,7 @@ def _shared_data_advice(spec: Json, tasks: int) -> Iterator[str]:
         )
 
 
-def _shared_paths(spec: Json, *placeholders: str) -> str:
+def _describe_mounts_shared_by_tasks(spec: Json, *placeholders: str) -> str:
     """Name the writable mounts that tasks share.
 
     An anonymous volume belongs to one task, as does a source with one of the placeholders. A socket
@@ -225,7 +227,7 @@ def health_check_of(container: Json, image: Json | None) -> Json | None:
     return check if test and test[0] != "NONE" else None
 
 
-def _slow_health_advice(container: Json, image: Json | None, timeout: float) -> Iterator[str]:
+def _slow_health_check_advice(container: Json, image: Json | None, timeout: float) -> Iterator[str]:
     """Yield a warning if a sound task may become healthy only after its rollout has failed."""
     check = health_check_of(container, image)
     if check is None:
@@ -240,7 +242,9 @@ def _slow_health_advice(container: Json, image: Json | None, timeout: float) -> 
         )
 
 
-def _health_advice(container: Json, image: Json | None, start_first: bool) -> Iterator[str]:
+def _missing_health_check_advice(
+    container: Json, image: Json | None, start_first: bool
+) -> Iterator[str]:
     if health_check_of(container, image):
         return
     where = " in its spec (its image is not on this node)" if image is None else ""

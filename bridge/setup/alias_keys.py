@@ -38,7 +38,7 @@ def alias_keys(
     usable = {
         name: secret_name
         for name, secret_name in aliases.items()
-        if _is_usable(name, desired.instance, swarm)
+        if _may_deploy_use_alias(name, desired.instance, swarm)
     }
     if not stack.services:
         likely = {*usable, *usable.values()}
@@ -47,7 +47,7 @@ def alias_keys(
     return [key for key, secret in used if secret.external and secret.name in usable]
 
 
-def _is_usable(name: str, instance: str, swarm: SwarmView) -> bool:
+def _may_deploy_use_alias(name: str, instance: str, swarm: SwarmView) -> bool:
     """Return whether a deploy may use the Docker secret of this name, without an override."""
     holder = swarm.secret_by_lower_name.get(name.lower())
     if holder is None:

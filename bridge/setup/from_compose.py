@@ -73,8 +73,8 @@ def convert(
             key for key, entry in stack.secrets.items() if entry.external and key not in used
         ),
     )
-    names = _entry_names(used.values(), result.notes)
-    for name, kv_path in _paths(stack, names, path).items():
+    names = _entry_names_by_docker_name(used.values(), result.notes)
+    for name, kv_path in _vault_paths_by_entry(stack, names, path).items():
         kv = {"mount": mount, "path": kv_path}
         result.secrets[name] = (
             {"kv": kv | {"field": field}} if field else {"kv": kv, "format": "json"}
@@ -82,13 +82,13 @@ def convert(
     for key, secret in used.items():
         if alias:
             _add_alias(result, names[secret.name], key, secret)
-        _add_other_names(result.secrets, names[secret.name], stack, key, secret)
+        _add_stack_key_and_adopt_name(result.secrets, names[secret.name], stack, key, secret)
         if secret.template_driver:
             result.secrets[names[secret.name]]["template_driver"] = secret.template_driver
     if services:
         _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
     else:
-        _add_older_names(result.secrets, names, used.values())
+        _add_older_versions_to_adopt_names(result.secrets, names, used.values())
     result.notes += _database_warnings(stack, used)
     result.notes += _worker_warnings(stack, used)
     result.notes += pair_warnings(stack, used)
@@ -136,10 +136,12 @@ def _service_name(stack: Stack, key: str) -> str:
     return key if stack.is_running else f"{stack.name}_{key}"
 
 
-def _entry_names(secrets: Iterable[StackSecret], notes: list[ConfigProblem]) -> dict[str, str]:
+def _entry_names_by_docker_name(
+    secrets: Iterable[StackSecret], notes: list[ConfigProblem]
+) -> dict[str, str]:
     """Return the bridge's name for each Docker secret. No two Docker secrets share a name."""
     by_name = {secret.name: secret for secret in secrets}
-    stems = {name: _stem(secret) for name, secret in by_name.items()}
+    stems = {name: _name_without_version(secret) for name, secret in by_name.items()}
     claims = Counter(
         claimed for name, stem in stems.items() for claimed in {name.lower(), stem.lower()}
     )
@@ -152,7 +154,7 @@ def _entry_names(secrets: Iterable[StackSecret], notes: list[ConfigProblem]) -> 
         elif name != secret.known_name() and not is_hand_made(name, docker_name):
             note = "the number is taken for its version; if it is none, rename the entry"
         if len(name) > MAX_NAME:
-            name = _shortened(name)
+            name = _shorten_name_with_hash(name)
             note = f"a name has at most {MAX_NAME} characters, to leave room for the version"
         if note:
             notes.append(secret.locate(f"the entry for {docker_name} is {name}: {note}"))
@@ -160,12 +162,12 @@ def _entry_names(secrets: Iterable[StackSecret], notes: list[ConfigProblem]) -> 
     return names
 
 
-def _shortened(name: str) -> str:
+def _shorten_name_with_hash(name: str) -> str:
     digest = hashlib.sha256(name.encode()).hexdigest()[:6]
     return f"{name[: MAX_NAME - len(digest) - 1]}-{digest}"
 
 
-def _stem(secret: StackSecret) -> str:
+def _name_without_version(secret: StackSecret) -> str:
     """Return a Docker secret's name without its version."""
     name = secret.known_name()
     if not _DOCKER_NAME.fullmatch(name):
@@ -173,7 +175,7 @@ def _stem(secret: StackSecret) -> str:
     return _VERSION.sub("", name) if name == secret.name else name
 
 
-def _paths(stack: Stack, names: Mapping[str, str], pattern: str) -> dict[str, str]:
+def _vault_paths_by_entry(stack: Stack, names: Mapping[str, str], pattern: str) -> dict[str, str]:
     """Return each entry's path: without its stack's prefix, unless two would then share a path.
 
     Args:
@@ -194,9 +196,9 @@ def _paths(stack: Stack, names: Mapping[str, str], pattern: str) -> dict[str, st
 
 def _add_alias(result: ConvertedSecrets, name: str, key: str, secret: StackSecret) -> None:
     """Give an entry the stack's own name as its alias, less any version in it."""
-    stem = _stem(secret)
+    stem = _name_without_version(secret)
     # An entry keeps a number that distinguishes it from another secret; that is then no version.
-    alias = stem if name in (stem, _shortened(stem)) else secret.name
+    alias = stem if name in (stem, _shorten_name_with_hash(stem)) else secret.name
     if not is_valid_alias(alias):
         message = f"{name} gets no alias, since {alias} ends like a version: deploy with `render`"
         result.notes.append(secret.locate(message))
@@ -207,7 +209,7 @@ def _add_alias(result: ConvertedSecrets, name: str, key: str, secret: StackSecre
     result.edits |= {older: alias for older in secret.older if older != alias}
 
 
-def _add_other_names(
+def _add_stack_key_and_adopt_name(
     entries: Mapping[str, dict[str, Any]], name: str, stack: Stack, key: str, secret: StackSecret
 ) -> None:
     if key != name and not stack.is_running:  # the swarm does not keep a stack's keys
@@ -218,7 +220,7 @@ def _add_other_names(
         entries[name]["adopt_names"] = [require_resolved(secret.name, secret.locate)]
 
 
-def _add_older_names(
+def _add_older_versions_to_adopt_names(
     entries: Mapping[str, dict[str, Any]], names: Mapping[str, str], secrets: Iterable[StackSecret]
 ) -> None:
     """Let ``adopt`` find each version in use, or no rotation reaches its unlisted services."""

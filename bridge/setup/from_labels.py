@@ -46,11 +46,15 @@ def chosen_instances(requested: str, swarm: SwarmView, host: str) -> list[str]:
 def desired_from_labels(instance: str, swarm: SwarmView) -> Desired:
     """Return an instance's secrets with only their sources and files, which suffice for names."""
     names = sorted({version.secret for version in swarm.versions if version.instance == instance})
-    secrets = (_secret(swarm.versions_of(instance, name), swarm) for name in names)
+    secrets = (
+        _desired_secret_from_versions(swarm.versions_of(instance, name), swarm) for name in names
+    )
     return Desired(instance=instance, secrets=tuple(secrets))
 
 
-def _secret(versions: Sequence[SecretVersion], swarm: SwarmView) -> DesiredSecret:
+def _desired_secret_from_versions(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> DesiredSecret:
     # After a change of source, the labels do not show which one is configured. Services are moved
     # to the configured source, so the one in use counts.
     in_use = [version for version in versions if version.id in swarm.services_by_secret]

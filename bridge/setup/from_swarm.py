@@ -11,8 +11,8 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm.service import STACK_LABEL, Reference
-from bridge.model.swarm.stack_files import file_warning
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
+from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import hand_made_base_names
 from bridge.setup.databases import seems_a_database, seems_a_redis
@@ -44,12 +44,14 @@ def running_stack(
     stack = Stack(name=name or _NO_STACK, is_running=True)
     selected = [service for service in services if name in (None, stack_of(service))]
     selected.sort(key=lambda service: service["Name"])
-    users = grouped((ref.secret_name, s) for s in selected for ref in _references(s))
+    users = group_by_key((ref.secret_name, s) for s in selected for ref in _secret_references(s))
     specs = {secret["Name"]: secret for secret in secrets}
-    exclusions = _exclusions(services, secrets, desired)
-    keys = _keys(_secrets_needing_entries(users, specs, exclusions, stack.notes), services)
+    exclusions = _skip_reasons_by_secret_name(services, secrets, desired)
+    keys = _highest_version_by_docker_name(
+        _secrets_needing_entries(users, specs, exclusions, stack.notes), services
+    )
 
-    for key, versions in grouped((key, version) for version, key in keys.items()).items():
+    for key, versions in group_by_key((key, version) for version, key in keys.items()).items():
         _add_secret(
             stack, specs[key], [service for v in versions for service in users[v]], versions
         )
@@ -89,11 +91,11 @@ def _secrets_needing_entries(
     return names
 
 
-def _exclusions(
+def _skip_reasons_by_secret_name(
     services: Sequence[Spec], secrets: Sequence[Spec], desired: Desired
 ) -> dict[str, str]:
     """Return why Docker secrets get no entry, by their names."""
-    own = {ref.secret_name for s in services if _is_a_bridge(s) for ref in _references(s)}
+    own = {ref.secret_name for s in services if _is_a_bridge(s) for ref in _secret_references(s)}
     entries = {
         name: entry
         for entry in desired.secrets
@@ -120,18 +122,22 @@ def _entry_of(docker_name: str, desired: Desired) -> DesiredSecret | None:
 
 
 def _is_a_bridge(service: Spec) -> bool:
-    if "vault-swarm-bridge" in _container(service).get("Image", ""):
+    if "vault-swarm-bridge" in _container_spec(service).get("Image", ""):
         return True
     # The image may have any name, and the guard hides it. These two come from the stack's file.
     has_name = service["Name"] == f"{stack_of(service)}_bridge"
-    return has_name and any(ref.uid == _BRIDGES_USER for ref in _references(service))
+    return has_name and any(ref.uid == _BRIDGES_USER for ref in _secret_references(service))
 
 
-def _keys(names: Iterable[str], services: Sequence[Spec]) -> dict[str, str]:
+def _highest_version_by_docker_name(
+    names: Iterable[str], services: Sequence[Spec]
+) -> dict[str, str]:
     """Return, for each Docker secret, the highest version in use of the same secret."""
-    users = grouped((ref.secret_name, s["Name"]) for s in services for ref in _references(s))
+    users = group_by_key(
+        (ref.secret_name, s["Name"]) for s in services for ref in _secret_references(s)
+    )
     keys: dict[str, str] = {}
-    for versions in grouped((hand_made_base_names(name)[-1], name) for name in names).values():
+    for versions in group_by_key((hand_made_base_names(name)[-1], name) for name in names).values():
         holders = [service for version in versions for service in set(users[version])]
         if len(holders) > len(set(holders)):
             # A service has one version of a secret at a time, so these are several secrets.
@@ -153,18 +159,20 @@ def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec], versions: Ite
         template_driver=(secret.get("Templating") or {}).get("Name"),
         older=tuple(sorted(set(versions) - {name})),
     )
-    if warning := file_warning(DockerSecret("", name, 0.0, _labels(secret))):
+    if warning := warning_that_deploy_undoes_adoption(DockerSecret("", name, 0.0, _labels(secret))):
         stack.notes.append(_locator_for(name)(warning))
 
 
 def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
     name = service["Name"]
     stack.services[name] = [
-        StackReference(keys[reference.secret_name], _file(reference), _locator_for(name))
-        for reference in _references(service)
+        StackReference(
+            keys[reference.secret_name], _file_fields_of_reference(reference), _locator_for(name)
+        )
+        for reference in _secret_references(service)
         if reference.secret_name in keys
     ]
-    container = _container(service)
+    container = _container_spec(service)
     as_in_compose = {
         "image": container.get("Image"),
         "command": " ".join((*(container.get("Command") or ()), *(container.get("Args") or ()))),
@@ -177,17 +185,17 @@ def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
         stack.redis_servers[name] = _locator_for(name)
 
 
-def _file(reference: Reference) -> dict[str, str]:
+def _file_fields_of_reference(reference: Reference) -> dict[str, str]:
     fields = {"uid": reference.uid, "gid": reference.gid, "mode": f"0{reference.mode:03o}"}
     given = {key: text for key, text in fields.items() if text not in ("", _DEFAULT_FIELDS[key])}
     return {"target": reference.file_name} | given
 
 
-def _references(service: Spec) -> list[Reference]:
-    return [Reference.read(raw) for raw in _container(service).get("Secrets") or ()]
+def _secret_references(service: Spec) -> list[Reference]:
+    return [Reference.read(raw) for raw in _container_spec(service).get("Secrets") or ()]
 
 
-def _container(service: Spec) -> Spec:
+def _container_spec(service: Spec) -> Spec:
     return service["TaskTemplate"].get("ContainerSpec") or {}
 
 

@@ -21,7 +21,11 @@ def pair_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigPro
         taken = [reference for reference in references if reference.key in converted]
         for certificate, key in product(taken, taken):
             pair = certificate.key, key.key
-            if pair not in warned and certificate.key != key.key and _is_pair(certificate, key):
+            if (
+                pair not in warned
+                and certificate.key != key.key
+                and _look_like_certificate_and_key(certificate, key)
+            ):
                 warned.add(pair)
                 yield key.locate(
                     f"{certificate.key} and {key.key} seem to be a certificate and its key. As two"
@@ -30,11 +34,11 @@ def pair_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigPro
                 )
 
 
-def _is_pair(certificate: StackReference, key: StackReference) -> bool:
+def _look_like_certificate_and_key(certificate: StackReference, key: StackReference) -> bool:
     names = (certificate.key, key.key), (certificate.file["target"], key.file["target"])
     for certificate_name, key_name in names:
-        of_certificate = _words(certificate_name)
-        of_key = _words(key_name)
+        of_certificate = _words_in_name(certificate_name)
+        of_key = _words_in_name(key_name)
         is_certificate = of_certificate & (_CERTIFICATE | {"pem"}) and not of_certificate & _KEY
         differ_only_in_kind = of_certificate ^ of_key <= _CERTIFICATE | _KEY | _NEUTRAL_WORDS
         if is_certificate and of_key & _KEY and differ_only_in_kind:
@@ -42,7 +46,7 @@ def _is_pair(certificate: StackReference, key: StackReference) -> bool:
     return False
 
 
-def _words(name: str) -> set[str]:
+def _words_in_name(name: str) -> set[str]:
     """Return the words of a name, without its folder and its version."""
     words = re.findall(r"[a-z0-9]+", name.rpartition("/")[2].lower())
     return {word for word in words if not re.fullmatch(r"v\d+", word)}

@@ -82,7 +82,7 @@ def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
     """Return each secret's newest version that is not quarantined, retired or withheld."""
     current: dict[str, SecretVersion] = {}
     for secret in desired.secrets:
-        if any(unread.may_be_of(secret.name) for unread in swarm.unread):
+        if any(unread.may_be_version_of(secret.name) for unread in swarm.unread):
             continue  # that may be the newest version, and the others outdated
         versions = swarm.versions_of(desired.instance, secret.name)
         versions = tuple(
@@ -93,7 +93,9 @@ def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
         )
         for file, name in secret.names.items():
             if newest and file in newest.available_files:
-                current[name] = replace(newest, docker_name=_name_in_use(newest, file, swarm))
+                current[name] = replace(
+                    newest, docker_name=_docker_secret_name_in_use(newest, file, swarm)
+                )
     names = (name for secret in desired.secrets for name in secret.names.values())
     return CurrentNames(current, tuple(name for name in names if name not in current))
 
@@ -106,7 +108,7 @@ def _may_be_deployed(
     return withholding_cause(version, HandoutPurpose.RENDER, facts) is None
 
 
-def _name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
+def _docker_secret_name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:
     """Prefer the earlier Docker secret that all services kept: any other name restarts them."""
     services = swarm.services_by_secret.get(version.id, ())
     references = (ref for service in services for ref in service.references_to([version.id]))
@@ -200,7 +202,10 @@ def keys_in_files(stack: Stack, desired: Desired, swarm: SwarmView) -> dict[str,
         ConfigError: A secret is not declared, or a variable in its name has no value.
         AmbiguousKey: A service has two Docker secrets that would become one.
     """
-    owners, configured = _owners(desired, swarm), _configured_keys(desired, stack.name)
+    owners, configured = (
+        _secret_names_by_docker_name(desired, swarm),
+        _secret_names_by_configured_stack_key(desired, stack.name),
+    )
     keys: dict[str, str] = {}
     for key, secret in stack.used().items():
         name = secret.known_name() if secret.external else secret.name or f"{stack.name}_{key}"
@@ -218,7 +223,7 @@ def keys_in_files(stack: Stack, desired: Desired, swarm: SwarmView) -> dict[str,
     return keys
 
 
-def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
+def _secret_names_by_docker_name(desired: Desired, swarm: SwarmView) -> dict[str, str]:
     """Return the secret's name by each name that a stack may have for its Docker secret."""
     versions = (
         version
@@ -235,10 +240,15 @@ def _owners(desired: Desired, swarm: SwarmView) -> dict[str, str]:
         for secret in desired.secrets
         for name, file in secret.former_names.items()
     }
-    return mirrored | _own_names(desired) | adopted | alias_names(desired, swarm)
+    return (
+        mirrored
+        | _secret_names_mapped_to_themselves(desired)
+        | adopted
+        | alias_names(desired, swarm)
+    )
 
 
-def _own_names(desired: Desired) -> dict[str, str]:
+def _secret_names_mapped_to_themselves(desired: Desired) -> dict[str, str]:
     return {name: name for secret in desired.secrets for name in secret.names.values()}
 
 
@@ -251,7 +261,7 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
     Raises:
         AmbiguousKey: The stack is not known, or two secrets claim one of its keys.
     """
-    stacks = {name for name, _key, _secret in _stack_keys(desired)}
+    stacks = {name for name, _key, _secret in _all_configured_stack_keys(desired)}
     if stacks:
         stacks |= {name for name, _ in _secrets_used_by_stacks(desired, swarm)}
         if (stack not in stacks) if stack else len(stacks) > 1:
@@ -260,12 +270,14 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
                 hint="name its files, as in `vault-bridge render stack.yml`, or one with --stack",
             )
         stack = stack or stacks.pop()
-    return _own_names(desired) | _configured_keys(desired, stack)
+    return _secret_names_mapped_to_themselves(desired) | _secret_names_by_configured_stack_key(
+        desired, stack
+    )
 
 
 def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
     """Return the secrets whose key in a stack is unknown: the swarm does not store keys."""
-    configured = {(name, secret) for name, _key, secret in _stack_keys(desired)}
+    configured = {(name, secret) for name, _key, secret in _all_configured_stack_keys(desired)}
     return sorted(
         {
             secret
@@ -275,16 +287,16 @@ def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
     )
 
 
-def _stack_keys(desired: Desired) -> Iterator[tuple[str, str, str]]:
+def _all_configured_stack_keys(desired: Desired) -> Iterator[tuple[str, str, str]]:
     """Yield stack, key, and the name of the secret or ``<secret>_<file>``."""
     for secret in desired.secrets:
         for file, stack, key in secret.keys_in_stacks:
             yield stack, key, name_of_file(secret.name, file)
 
 
-def _configured_keys(desired: Desired, stack: str) -> dict[str, str]:
+def _secret_names_by_configured_stack_key(desired: Desired, stack: str) -> dict[str, str]:
     keys: dict[str, str] = {}
-    for name, key, secret in _stack_keys(desired):
+    for name, key, secret in _all_configured_stack_keys(desired):
         if name == stack and keys.setdefault(key, secret) != secret:
             raise AmbiguousKey(
                 f"{keys[key]} and {secret} both have the key {key} in the stack {stack}",

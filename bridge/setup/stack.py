@@ -50,7 +50,10 @@ def stack_text(
     instance = "" if answers.instance == "default" else f"{answers.instance}_"
     return stack_part(
         "stack",
-        secrets={purpose: _name_field(purpose, name) for purpose, name in names.items()},
+        secrets={
+            purpose: _yaml_name_field_unless_default(purpose, name)
+            for purpose, name in names.items()
+        },
         config_file=inline(escape_dollars(f"./{config}")),
         config_prefix=f"vault-bridge_{instance}",
         guard=guard,
@@ -90,7 +93,7 @@ def _network_entries(names: Sequence[str]) -> dict[str, str]:
     return entries
 
 
-def _name_field(purpose: str, name: str) -> str:
+def _yaml_name_field_unless_default(purpose: str, name: str) -> str:
     return "" if name == f"{PREFIX}{purpose}" else f", name: {inline(escape_dollars(name))}"
 
 

@@ -106,19 +106,19 @@ class Stack:
         environ: Mapping[str, str],
     ) -> None:
         """Merge in the next file, whose scalars are as written. Raises ``ConfigError``."""
-        file = _File(problem, environ, self.notes)
+        file = _ComposeFileParser(problem, environ, self.notes)
         file.mapping(data, ())
         self.name = file.text(data.get("name"), ("name",)) or self.name
         self.version = self.version or file.text(data.get("version"), ("version",))
         if "include" in data:
-            self._leave_out(problem(("include",), _NOT_FOLLOWED_NOTE))
+            self._note_ignored_include_or_extends(problem(("include",), _NOT_FOLLOWED_NOTE))
         for key, definition in file.mapping(data.get("secrets"), ("secrets",)).items():
             self.secrets[key] = file.secret(key, definition)
         for service, definition in file.mapping(data.get("services"), ("services",)).items():
             at = ("services", service)
             settings = file.mapping(definition, at)
             if "extends" in settings:
-                self._leave_out(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
+                self._note_ignored_include_or_extends(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
             if seems_a_database(settings):
                 self.databases[service] = partial(problem, at)
             elif seems_a_redis(settings):
@@ -127,13 +127,15 @@ class Stack:
                 self.workers[service] = partial(problem, at)
             references = file.references(settings, at)
             earlier = self.services.get(service)
-            self.services[service] = self._merged(earlier, references) if earlier else references
+            self.services[service] = (
+                self._merge_secret_references(earlier, references) if earlier else references
+            )
 
-    def _leave_out(self, note: ConfigProblem) -> None:
+    def _note_ignored_include_or_extends(self, note: ConfigProblem) -> None:
         self.notes.append(note)
         self.unfollowed.append(note)
 
-    def _merged(
+    def _merge_secret_references(
         self, earlier: list[StackReference], later: list[StackReference]
     ) -> list[StackReference]:
         kept = {reference.key: reference for reference in (*earlier, *later)}
@@ -176,7 +178,7 @@ def _restart_delay(service: Mapping[str, Any]) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class _File:
+class _ComposeFileParser:
     problem: Callable[[Key, str], ConfigProblem]
     environ: Mapping[str, str]
     notes: list[ConfigProblem]
@@ -218,9 +220,12 @@ class _File:
         listed = service.get("secrets") or []
         if not isinstance(listed, list):
             raise self._error((*at, "secrets"), "a list is needed")
-        return [self._reference(entry, (*at, "secrets", i)) for i, entry in enumerate(listed)]
+        return [
+            self._parse_secret_reference(entry, (*at, "secrets", i))
+            for i, entry in enumerate(listed)
+        ]
 
-    def _reference(self, value: object, at: Key) -> StackReference:
+    def _parse_secret_reference(self, value: object, at: Key) -> StackReference:
         definition = self.mapping(value, at) if isinstance(value, dict) else {"source": value}
         for name in definition:
             if name not in {"source", *_FILE_FIELDS} and not name.startswith("x-"):
@@ -230,10 +235,12 @@ class _File:
         texts = {name: self.text(definition.get(name), (*at, name)) for name in _FILE_FIELDS}
         file = {"target": key} | {name: text for name, text in texts.items() if text}
         if "mode" in file:
-            file["mode"] = self._mode(str(definition["mode"]), file["mode"], (*at, "mode"))
+            file["mode"] = self._parse_file_mode(
+                str(definition["mode"]), file["mode"], (*at, "mode")
+            )
         return StackReference(key, file, partial(self.problem, at))
 
-    def _mode(self, written: str, text: str, at: Key) -> str:
+    def _parse_file_mode(self, written: str, text: str, at: Key) -> str:
         """Return a mode in octal. Docker reads a variable's value as decimal, even ``0440``."""
         try:
             bits = int(re.sub(r"^0(?=\d)", "0o", text), 0) if written == text else int(text)
@@ -270,7 +277,7 @@ def interpolate(
         nonlocal length
         if not match.lastindex:
             raise ValueError("Docker cannot read this `$`: write `${NAME}`, or `$$` for the sign")
-        value = match[1] or _value(match[match.lastindex], environ, unset)
+        value = match[1] or _expand_variable_expression(match[match.lastindex], environ, unset)
         length += len(value)
         if length > MIB:
             raise ValueError("its variables exceed the limit of 1 MiB")
@@ -279,7 +286,9 @@ def interpolate(
     return _VARIABLE.sub(replace, text)
 
 
-def _value(expression: str, environ: Mapping[str, str], unset: Callable[[str], str] | None) -> str:
+def _expand_variable_expression(
+    expression: str, environ: Mapping[str, str], unset: Callable[[str], str] | None
+) -> str:
     # Docker looks for the operators in this order, so `${NAME:?a-b}` is the default `b`.
     operator = next(
         (candidate for candidate in (":-", "-", ":?", "?") if candidate in expression), ""

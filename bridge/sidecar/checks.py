@@ -58,9 +58,9 @@ def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
     """Yield a finding for each conflict between a configuration and the stack."""
     confinement = Confinement.of(deployment.engine.api.info())
     for where, message in (
-        *_file_problems(deployment, config),
+        *_unmounted_file_problems(deployment, config),
         *_audit_problems(deployment, confinement),
-        *_proxy_problems(deployment, confinement),
+        *_proxy_socket_access_problems(deployment, confinement),
         *_address_problems(deployment),
         *_instance_problems(deployment),
     ):
@@ -75,9 +75,9 @@ def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
         yield Finding(Level.WARNING, name, message)
 
 
-def _file_problems(deployment: Deployment, config: str) -> Iterator[tuple[str, str]]:
+def _unmounted_file_problems(deployment: Deployment, config: str) -> Iterator[tuple[str, str]]:
     settings = deployment.configuration.settings
-    named = dict(_file_keys(read_with_includes(config).data, ()))
+    named = dict(_config_keys_naming_files(read_with_includes(config).data, ()))
     if settings.docker.host.startswith("unix://"):
         named["docker.host"] = settings.docker.host.removeprefix("unix://")
     for key, file in named.items():
@@ -103,7 +103,9 @@ def _audit_problems(deployment: Deployment, confinement: Confinement) -> Iterato
             yield "audit.file", f"the bridge's user may not write it: `chown {uid} {target}`"
 
 
-def _proxy_problems(deployment: Deployment, confinement: Confinement) -> Iterator[tuple[str, str]]:
+def _proxy_socket_access_problems(
+    deployment: Deployment, confinement: Confinement
+) -> Iterator[tuple[str, str]]:
     socket, user = deployment.stack.proxy_socket, deployment.stack.proxy_user
     if not socket or not (confinement.uses_userns_remap or confinement.selinux):
         return
@@ -111,11 +113,11 @@ def _proxy_problems(deployment: Deployment, confinement: Confinement) -> Iterato
         yield f"{deployment.launcher.stack}_proxy", confinement.socket_denied_message(socket)
 
 
-def _file_keys(data: object, keys: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+def _config_keys_naming_files(data: object, keys: tuple[str, ...]) -> Iterator[tuple[str, str]]:
     """Yield each key that names a file, with its value."""
     if isinstance(data, dict | list):
         for key, value in data.items() if isinstance(data, dict) else enumerate(data):
-            yield from _file_keys(value, (*keys, str(key)))
+            yield from _config_keys_naming_files(value, (*keys, str(key)))
     elif isinstance(data, str) and (keys[-1].endswith("_file") or keys == ("audit", "file")):
         yield ".".join(keys), data
 

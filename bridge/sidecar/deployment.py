@@ -14,7 +14,7 @@ from bridge.config.include import read_with_includes
 from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.model.stored.docker_secret import SECRET, is_part
+from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.report.policy.engine import haproxy_config
@@ -105,7 +105,7 @@ class Deployment:
         references = {}
         for reference in container_spec(self.service).get("Secrets") or ():
             labels = docker_secrets[reference["SecretName"]]["Spec"].get("Labels") or {}
-            is_mirrored = origin_of(labels) or is_part(labels)
+            is_mirrored = origin_of(labels) or is_extra_file_of_version(labels)
             if is_mirrored and (
                 labels[SECRET] in names or labels.get(INSTANCE) != desired.instance
             ):
@@ -147,7 +147,10 @@ class Deployment:
     @cached_property
     def origin(self) -> DeployOrigin:
         """The files that a deploy would apply, and their folder."""
-        files = [self.launcher.stack_file, *(secret.file for secret in self._tokens())]
+        files = [
+            self.launcher.stack_file,
+            *(secret.file for secret in self._status_page_token_secrets()),
+        ]
         contents = [self.content, *(text.encode() for _, _, text in self.haproxy_rules.values())]
         contents += [_read_file(file) for file in files if file and os.access(file, os.R_OK)]
         stack_file = digest_of(_read_file(self.launcher.stack_file))
@@ -164,7 +167,7 @@ class Deployment:
 
     staleness = stale_folder_warning  # released name
 
-    def _tokens(self) -> list[BridgeStackSecret]:
+    def _status_page_token_secrets(self) -> list[BridgeStackSecret]:
         return [secret for secret in self.stack.secrets.values() if secret.key == publishing.TOKEN]
 
     def deployed_image(self, key: str) -> str:
@@ -185,7 +188,7 @@ class Deployment:
             images: For the services ``bridge`` and ``proxy``.
         """
         override = folder / "override.yml"
-        override.write_text(dump_compose(self._override(folder)), "utf-8")
+        override.write_text(dump_compose(self._build_compose_override(folder)), "utf-8")
         command = [
             *("env", f"BRIDGE_IMAGE={images['bridge']}", f"HAPROXY_IMAGE={images['proxy']}"),
             *("docker", "stack", "deploy", "--resolve-image", "changed"),
@@ -195,13 +198,13 @@ class Deployment:
         script = f'{encode.shell(*command)} "$@" {encode.shell(self.launcher.stack)}\n'
         (folder / "deploy.sh").write_text(script, "utf-8")
 
-    def _override(self, folder: Path) -> Json:
+    def _build_compose_override(self, folder: Path) -> Json:
         """Return a Compose file that names Docker configs by content, since they are immutable."""
         contents = {key: text.encode() for key, (_, _, text) in self.haproxy_rules.items()}
         configs = {}
         for key, content in (contents | {"bridge": self.content}).items():
             (folder / key).write_bytes(content)
-            configs[key] = self._content_addressed(key, folder / key)
+            configs[key] = self._definition_named_by_content_hash(key, folder / key)
         secrets, added = self._secret_overrides()
         bridge = {
             "labels": {IMAGE_ID: self.image_id},
@@ -221,8 +224,8 @@ class Deployment:
     def _secret_overrides(self) -> tuple[Json, list[Json]]:
         """Return definitions of secrets, and the references that the stack file lacks."""
         secrets: Json = {
-            secret.key: self._content_addressed(secret.key, secret.file)
-            for secret in self._tokens()
+            secret.key: self._definition_named_by_content_hash(secret.key, secret.file)
+            for secret in self._status_page_token_secrets()
             if secret.file
         }
         added = []
@@ -237,7 +240,7 @@ class Deployment:
             secrets[key] = {"external": True, "name": name}
         return secrets, added
 
-    def _content_addressed(self, key: str, file: Path) -> Json:
+    def _definition_named_by_content_hash(self, key: str, file: Path) -> Json:
         digest = hashlib.sha256(self.launcher.stack.encode() + _read_file(file)).hexdigest()[:12]
         return {"file": str(file), "name": f"{name_prefix(self.launcher.stack)}{key}_{digest}"}
 

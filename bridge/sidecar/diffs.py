@@ -24,15 +24,17 @@ def configuration_diff(old: str, new: str) -> list[str]:
     name = "configuration"
     as_written = text_diff(name, old, new)
     try:
-        texts = [to_yaml(_sorted_keys(parse_yaml_text(name, text).data)) for text in (old, new)]
+        texts = [
+            to_yaml(_with_keys_sorted(parse_yaml_text(name, text).data)) for text in (old, new)
+        ]
     except ConfigError:
         return as_written  # a stack that was deployed by hand may have any text
     return min(as_written, text_diff(name, *texts), key=len)
 
 
-def _sorted_keys(value: Any) -> Any:
+def _with_keys_sorted(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _sorted_keys(value[key]) for key in sorted(value, key=str)}
+        return {key: _with_keys_sorted(value[key]) for key in sorted(value, key=str)}
     if isinstance(value, list):
-        return [_sorted_keys(item) for item in value]
+        return [_with_keys_sorted(item) for item in value]
     return value

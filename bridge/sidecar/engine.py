@@ -205,16 +205,16 @@ class OperatorEngine:
         for task in self.tasks(service) if service else ():
             mounted = mounted_secrets(task["Spec"]["ContainerSpec"])
             usable = task.get("NodeID") == node and names.items() <= mounted.items()
-            if usable and (contents := self._read_in_task(task, list(names))):
+            if usable and (contents := self._read_files_in_task(task, list(names))):
                 return contents
         with self._temporary_service(names, stack, image) as temporary:
-            return self._read_once_started(temporary, list(names))
+            return self._read_files_when_task_starts(temporary, list(names))
 
-    def _read_once_started(self, service: Json, paths: list[str]) -> dict[str, bytes]:
+    def _read_files_when_task_starts(self, service: Json, paths: list[str]) -> dict[str, bytes]:
         deadline, error = time.monotonic() + START_TIMEOUT, ""
         while not error and time.monotonic() < deadline:
             for task in self.tasks(service):
-                if contents := self._read_in_task(task, paths):
+                if contents := self._read_files_in_task(task, paths):
                     return contents
                 error = mask_engine_text(task["Status"].get("Err", ""))
             time.sleep(0.1)
@@ -223,7 +223,7 @@ class OperatorEngine:
             hint="use a manager whose availability is `active`",
         )
 
-    def _read_in_task(self, task: Json, paths: list[str]) -> dict[str, bytes]:
+    def _read_files_in_task(self, task: Json, paths: list[str]) -> dict[str, bytes]:
         """Read files in a task; empty if it does not run, or the engine loses the output."""
         if task["Status"]["State"] == "running":
             with suppress(docker.errors.APIError, ValueError):

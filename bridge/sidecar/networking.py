@@ -50,9 +50,9 @@ class Networking:
         return cls(
             networks=frozenset((*own, *external)),
             external=tuple(external),
-            hosts=_host_lines(service.get("extra_hosts") or []),
-            nameservers=_one_or_many(service.get("dns")),
-            search=_one_or_many(service.get("dns_search")),
+            hosts=_etc_hosts_lines(service.get("extra_hosts") or []),
+            nameservers=_as_string_tuple(service.get("dns")),
+            search=_as_string_tuple(service.get("dns_search")),
         )
 
     def container_fields(self) -> Json:
@@ -70,7 +70,7 @@ def external_name(key: str, definition: Json) -> str | None:
     return str(named.get("name") or key)
 
 
-def _host_lines(extra_hosts: Json | list[str]) -> frozenset[str]:
+def _etc_hosts_lines(extra_hosts: Json | list[str]) -> frozenset[str]:
     if isinstance(extra_hosts, dict):
         return frozenset(f"{address} {name}" for name, address in extra_hosts.items())
     lines = set()
@@ -80,5 +80,5 @@ def _host_lines(extra_hosts: Json | list[str]) -> frozenset[str]:
     return frozenset(lines)
 
 
-def _one_or_many(value: str | list[str] | None) -> tuple[str, ...]:
+def _as_string_tuple(value: str | list[str] | None) -> tuple[str, ...]:
     return (value,) if isinstance(value, str) else tuple(value or ())

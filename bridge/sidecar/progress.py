@@ -130,7 +130,7 @@ def wait_for_deploy(
     while True:
         try:
             with open_engine() as engine:
-                pending, leader = _observe(engine, launcher, expected)
+                pending, leader = _read_deploy_progress(engine, launcher, expected)
         except SwarmUnreachable as error:  # as during an election
             pending, leader = [str(error)], None
         except DeployFailed:
@@ -161,11 +161,17 @@ def roll_back_mismatched_service(
     names = launcher.service, f"{launcher.stack}_{guarding.SERVICE}"
     for _ in range(_MAX_FAILURES):
         bridge, proxy = map(engine.services(launcher.stack).get, names)
-        if not (bridge and proxy) or _are_compatible(bridge["Spec"], proxy["Spec"]):
+        if not (bridge and proxy) or _are_bridge_and_proxy_compatible(
+            bridge["Spec"], proxy["Spec"]
+        ):
             return
-        if _is_rolled_back(bridge) and _are_compatible(bridge["Spec"], proxy.get("PreviousSpec")):
+        if _is_rolled_back(bridge) and _are_bridge_and_proxy_compatible(
+            bridge["Spec"], proxy.get("PreviousSpec")
+        ):
             ahead = proxy
-        elif _is_rolled_back(proxy) and _are_compatible(bridge.get("PreviousSpec"), proxy["Spec"]):
+        elif _is_rolled_back(proxy) and _are_bridge_and_proxy_compatible(
+            bridge.get("PreviousSpec"), proxy["Spec"]
+        ):
             ahead = bridge
         else:
             break
@@ -179,14 +185,16 @@ def _is_rolled_back(service: Json) -> bool:
     return str((service.get("UpdateStatus") or {}).get("State")).startswith("rollback_")
 
 
-def _are_compatible(bridge: Json | None, proxy: Json | None) -> bool:
+def _are_bridge_and_proxy_compatible(bridge: Json | None, proxy: Json | None) -> bool:
     """Return whether two specs exist and work together; HAProxy fits any bridge."""
     if not (bridge and proxy):
         return False
-    return GUARD_LABEL not in (proxy.get("Labels") or {}) or _release(bridge) == _release(proxy)
+    return GUARD_LABEL not in (proxy.get("Labels") or {}) or _image_and_config_ids(
+        bridge
+    ) == _image_and_config_ids(proxy)
 
 
-def _release(spec: Json) -> tuple[str | None, list[str]]:
+def _image_and_config_ids(spec: Json) -> tuple[str | None, list[str]]:
     container = spec["TaskTemplate"]["ContainerSpec"]
     configs = (
         each
@@ -196,7 +204,7 @@ def _release(spec: Json) -> tuple[str | None, list[str]]:
     return (container.get("Labels") or {}).get(IMAGE_ID), [each["ConfigID"] for each in configs]
 
 
-def _observe(
+def _read_deploy_progress(
     engine: OperatorEngine, launcher: Launcher, expected: ExpectedDeployment
 ) -> tuple[list[str], LeaderLeaseHolder | None]:
     """Return messages on the pending work, or else the new leader."""
@@ -208,9 +216,9 @@ def _observe(
     if any(pending):
         return list(filter(None, pending)), None
     service = services[launcher.service]
-    _verify(engine, service, expected)
+    _require_expected_image_and_config(engine, service, expected)
     proxy = services.get(f"{launcher.stack}_{guarding.SERVICE}")
-    if proxy and not _are_compatible(service["Spec"], proxy["Spec"]):
+    if proxy and not _are_bridge_and_proxy_compatible(service["Spec"], proxy["Spec"]):
         raise DeployFailed(
             f"{proxy['Spec']['Name']} runs with another configuration or image than the bridges",
             hint=f"give it the config `bridge` at {CONFIG_PATH_IN_TASK}, and deploy again",
@@ -222,7 +230,9 @@ def _observe(
     return [f"{launcher.service}: no new bridge leads yet"], None
 
 
-def _verify(engine: OperatorEngine, service: Json, expected: ExpectedDeployment) -> None:
+def _require_expected_image_and_config(
+    engine: OperatorEngine, service: Json, expected: ExpectedDeployment
+) -> None:
     """Raise ``DeployFailed`` unless the service has the files and the image that were checked."""
     name, container = service["Spec"]["Name"], container_spec(service)
     image = (container.get("Labels") or {}).get(IMAGE_ID)

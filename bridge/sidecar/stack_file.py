@@ -68,7 +68,7 @@ class StackFile:
 
 def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
     """Read the stack file. Raises ``ConfigError``."""
-    data = _read_substituted(file, environ)
+    data = _read_with_variables_expanded(file, environ)
     try:
         bridge = data["services"]["bridge"]
         proxy = data["services"].get("proxy") or {}
@@ -78,16 +78,18 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             version=str(data.get("version", "")),
             services=tuple(data["services"]),
             image=str(bridge["image"]),
-            environment=_environment(bridge.get("environment") or {}),
+            environment=_parse_service_environment(bridge.get("environment") or {}),
             secrets={
-                secret_path(target): _secret(key, data["secrets"][key], file.parent)
+                secret_path(target): _parse_secret_definition(
+                    key, data["secrets"][key], file.parent
+                )
                 for key, target in secrets
             },
             mounts=(
                 *(str(PurePosixPath("/", target)) for _, target in configs),
                 *map(_volume_target, bridge.get("volumes") or ()),
             ),
-            proxy_socket=_source_of(SOCKET_PATH, proxy.get("volumes") or ()),
+            proxy_socket=_volume_source_for_target(SOCKET_PATH, proxy.get("volumes") or ()),
             proxy_user=str(proxy.get("user", "")),
             guarded=_is_guard(proxy),
             networking=Networking.of_compose(
@@ -100,7 +102,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
         raise ConfigError((ConfigProblem(str(file), 0, "services.bridge", message),)) from None
 
 
-def _read_substituted(file: Path, environ: Mapping[str, str]) -> Any:
+def _read_with_variables_expanded(file: Path, environ: Mapping[str, str]) -> Any:
     if not os.path.lexists(file):  # as between `make install` and `init`
         advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
         raise ConfigError((ConfigProblem(str(file), 0, "", f"is not there: {advice}"),))
@@ -108,20 +110,22 @@ def _read_substituted(file: Path, environ: Mapping[str, str]) -> Any:
     if source.problems:
         raise ConfigError(tuple(source.problems))
     try:
-        return _substituted(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
+        return _with_variables_expanded(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
     except ValueError as error:
         raise ConfigError((ConfigProblem(str(file), 0, "", str(error)),)) from None
 
 
 def _is_guard(service: Json) -> bool:
-    return GUARD_LABEL in _environment((service.get("deploy") or {}).get("labels") or {})
+    return GUARD_LABEL in _parse_service_environment(
+        (service.get("deploy") or {}).get("labels") or {}
+    )
 
 
-def _substituted(value: Any, environ: Mapping[str, str]) -> Any:
+def _with_variables_expanded(value: Any, environ: Mapping[str, str]) -> Any:
     if isinstance(value, dict):
-        return {key: _substituted(item, environ) for key, item in value.items()}
+        return {key: _with_variables_expanded(item, environ) for key, item in value.items()}
     if isinstance(value, list):
-        return [_substituted(item, environ) for item in value]
+        return [_with_variables_expanded(item, environ) for item in value]
     return interpolate(value, environ) if isinstance(value, str) else value
 
 
@@ -136,14 +140,14 @@ def _volume_target(volume: str | Json) -> str:
     return volume.split(":")[:2][-1] if isinstance(volume, str) else str(volume["target"])
 
 
-def _source_of(target: str, volumes: Iterable[str | Json]) -> str | None:
+def _volume_source_for_target(target: str, volumes: Iterable[str | Json]) -> str | None:
     for volume in volumes:
         if _volume_target(volume) == target:
             return volume.split(":")[0] if isinstance(volume, str) else str(volume["source"])
     return None
 
 
-def _environment(variables: Json | list[str]) -> dict[str, str]:
+def _parse_service_environment(variables: Json | list[str]) -> dict[str, str]:
     pairs = (
         variables.items()
         if isinstance(variables, dict)
@@ -152,7 +156,7 @@ def _environment(variables: Json | list[str]) -> dict[str, str]:
     return {name: str(value) for name, value in pairs if value}
 
 
-def _secret(key: str, definition: Json, folder: Path) -> BridgeStackSecret:
+def _parse_secret_definition(key: str, definition: Json, folder: Path) -> BridgeStackSecret:
     if name := external_name(key, definition):
         return BridgeStackSecret(key, name=name)
     return BridgeStackSecret(key, file=folder / definition["file"])

@@ -41,21 +41,21 @@ def join_networks(engine: OperatorEngine, launcher: Launcher, wanted: Networking
     name, services = stand_in_name(), engine.services(launcher.stack)
     if name is None or name in services:
         return
-    bridge = _task_sharing_network(engine, services.get(launcher.service))
+    bridge = _task_whose_network_we_share(engine, services.get(launcher.service))
     if bridge and Networking.of_task(bridge) == wanted:
         return
-    _start(engine, launcher, wanted, name)
+    _start_stand_in_service(engine, launcher, wanted, name)
     sys.exit(REPEAT_EXIT_CODE)
 
 
 def join_deployed_networks(engine: OperatorEngine, launcher: Launcher, service: Json) -> None:
     """Do as ``join_networks`` for the running stack, on a manager that has no bridge."""
     tasks = engine.tasks(service)
-    if tasks and not _task_sharing_network(engine, service):
+    if tasks and not _task_whose_network_we_share(engine, service):
         join_networks(engine, launcher, Networking.of_task(tasks[-1]))
 
 
-def _task_sharing_network(engine: OperatorEngine, service: Json | None) -> Json | None:
+def _task_whose_network_we_share(engine: OperatorEngine, service: Json | None) -> Json | None:
     """Return the task of a service whose network this command shares, if any."""
     _, _, container = os.environ.get("BRIDGE_NETWORK_MODE", "").partition("container:")
     if not (container and service):
@@ -63,13 +63,15 @@ def _task_sharing_network(engine: OperatorEngine, service: Json | None) -> Json 
     return next((t for t in engine.tasks(service) if container_of(t).startswith(container)), None)
 
 
-def _start(engine: OperatorEngine, launcher: Launcher, wanted: Networking, name: str) -> None:
+def _start_stand_in_service(
+    engine: OperatorEngine, launcher: Launcher, wanted: Networking, name: str
+) -> None:
     existing = {
         network["Name"]: network
         for network in engine.api.networks()
         if network["Scope"] == "swarm" or network["Name"] in ("host", "bridge")
     }
-    _require_external(wanted, existing, launcher)
+    _require_external_networks_exist(wanted, existing, launcher)
     networks = sorted(wanted.networks & existing.keys())
     # so `docker stack rm` removes what a killed launcher left
     labels = {STACK_LABEL: launcher.stack}
@@ -90,7 +92,9 @@ def _start(engine: OperatorEngine, launcher: Launcher, wanted: Networking, name:
         undo.pop_all()
 
 
-def _require_external(wanted: Networking, existing: Json, launcher: Launcher) -> None:
+def _require_external_networks_exist(
+    wanted: Networking, existing: Json, launcher: Launcher
+) -> None:
     if missing := [name for name in wanted.external if name not in existing]:
         message = (
             f"the swarm has no network {', '.join(missing)}: use a name that"

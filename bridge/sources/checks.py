@@ -33,17 +33,17 @@ TERMINATE_CONNECTIONS_SQL = (
 
 def sql_of(statements: Iterable[str] | None) -> str:
     """Return a role's statements as one text without comments; Vault accepts them in base64 too."""
-    return _COMMENT.sub("", "\n".join(map(_decoded, statements or ())))
+    return _COMMENT.sub("", "\n".join(map(_decode_if_base64, statements or ())))
 
 
-def _decoded(statement: str) -> str:
+def _decode_if_base64(statement: str) -> str:
     try:
         return base64.b64decode(statement.strip(), validate=True).decode()
     except ValueError:
         return statement
 
 
-def closes_connections(statements: Iterable[str] | None) -> bool:
+def statements_close_connections(statements: Iterable[str] | None) -> bool:
     """Return whether statements, or a procedure that they name, appear to close connections."""
     return bool(_TERMINATES.search(sql_of(statements)))
 
@@ -52,7 +52,9 @@ def check_username_and_password(source: Source, desired: Desired) -> Iterator[Fi
     """Report secrets that lack the username or the password of a source that rotates both."""
     secrets = [secret for secret in desired.secrets if secret.source == source]
     omitted = {
-        s.name: field for s in secrets if (field := _omitted_field(s.content.by_file.values()))
+        s.name: field
+        for s in secrets
+        if (field := _login_field_missing_from_files(s.content.by_file.values()))
     }
     for secret in (secret for secret in secrets if secret.name not in omitted):
         yield from _check_service_files(source, secret)
@@ -75,7 +77,9 @@ def _check_service_files(source: Source, secret: DesiredSecret) -> Iterator[Find
     contents = secret.content.by_file
     for mapping in secret.services:
         files = {entry.file for entry in mapping.files}
-        if files <= contents.keys() and (field := _omitted_field(contents[file] for file in files)):
+        if files <= contents.keys() and (
+            field := _login_field_missing_from_files(contents[file] for file in files)
+        ):
             message = (
                 f"none of its files has the {field}, but each rotation of {source} changes both"
                 " username and password, so logins fail: give it that file too"
@@ -84,7 +88,7 @@ def _check_service_files(source: Source, secret: DesiredSecret) -> Iterator[Find
             yield Finding(Level.ERROR, where, message, Exit.HELD)
 
 
-def _omitted_field(contents: Iterable[Content]) -> str:
+def _login_field_missing_from_files(contents: Iterable[Content]) -> str:
     """Return the login field that affects none of the contents; empty if both are used."""
     files, login = tuple(contents), {"username": "u", "password": "p"}
 
@@ -127,6 +131,7 @@ def rounded_up_duration(seconds: float) -> str:
 
 
 # Former names, which are released.
+closes_connections = statements_close_connections
 check_whole_login = check_username_and_password
 check_rules = check_capabilities
 span = rounded_up_duration

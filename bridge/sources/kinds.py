@@ -6,11 +6,11 @@ from bridge.model.versions.source import Source
 from bridge.sources.database.kind import Database
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv, KvTree
-from bridge.sources.leased.kind import AnyEngine
+from bridge.sources.leased.kind import GenericLeasingKind
 from bridge.sources.pki.kind import Pki
 from bridge.sources.static.kind import Static
 
-KINDS: tuple[AnyKind, ...] = (Kv(), Database(), Static(), AnyEngine(), Pki())
+KINDS: tuple[AnyKind, ...] = (Kv(), Database(), Static(), GenericLeasingKind(), Pki())
 TREES: tuple[AnyKind, ...] = (KvTree(),)
 """The kinds of trees, in which each path is a source of one of the kinds above."""
 

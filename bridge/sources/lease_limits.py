@@ -14,23 +14,23 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-class Limit(NamedTuple):
+class TtlLimit(NamedTuple):
     """A duration, and the setting that it comes from; ``seconds`` is 0 if that is unreadable."""
 
     seconds: float
     setting: str
 
 
-def tune_rule(source: Source) -> Rule:
+def policy_rule_to_read_mount_ttls(source: Source) -> Rule:
     """Return the rule with which OpenBao shows the TTLs of a mount that is not tuned."""
     return Rule(
         f"sys/mounts/{_mount_of(source)}/tune", ("read",), "read the mount's maximum lease TTL"
     )
 
 
-def engine_limit(vault: Vault, source: Source) -> Limit:
+def max_ttl_of_role_mount(vault: Vault, source: Source) -> TtlLimit:
     """Return the limit of the mount that has a role."""
-    return _mount_limit(_mount_of(source), engine_ttls(vault, source).max_ttl)
+    return _ttl_limit_of_mount(_mount_of(source), engine_ttls(vault, source).max_ttl)
 
 
 def engine_ttls(vault: Vault, source: Source) -> RoleDocument:
@@ -45,50 +45,52 @@ def _mount_of(source: Source) -> str:
     return f"{source.mount}/{source.place}".rsplit("/", 2)[0]
 
 
-def custody_limits(vault: Vault) -> list[Limit]:
+def custody_token_ttl_limits(vault: Vault) -> list[TtlLimit]:
     """Return the limits of a custody token, with which its lease is revoked."""
     try:
-        return list(_custody_limits(vault))
+        return list(_read_custody_token_ttl_limits(vault))
     except VaultRefused:
         return []  # the check of the token role reports this
 
 
-def custody_period(vault: Vault) -> Limit | None:
+def custody_token_renewal_period(vault: Vault) -> TtlLimit | None:
     """Return what a renewal grants a periodic custody token; None if it needs no renewals."""
     if not vault.leases.has_token_role:
         login = vault.own_token()  # each custody token is a login like this one
         period = login.get("period") or 0  # it must be periodic: ``check_leases`` reports that
         if 0 < login.get("creation_ttl", 0) < period:
-            return Limit(login["creation_ttl"], "the maximum TTL of the bridge's login")
-        return Limit(period, "`token_period` of the role that the bridge logs in with")
+            return TtlLimit(login["creation_ttl"], "the maximum TTL of the bridge's login")
+        return TtlLimit(period, "`token_period` of the role that the bridge logs in with")
 
     period = (vault.leases.token_role() or {}).get("token_period")
     if not period:
         return None
-    mount = _token_mount_limit(vault)
+    mount = _max_ttl_of_token_mount(vault)
     if mount.seconds < period:  # also if it is not known
         return mount
-    return Limit(period, "`token_period` of the custody's token role")
+    return TtlLimit(period, "`token_period` of the custody's token role")
 
 
-def _custody_limits(vault: Vault) -> Iterator[Limit]:
+def _read_custody_token_ttl_limits(vault: Vault) -> Iterator[TtlLimit]:
     if not vault.leases.has_token_role:
         if explicit_max_ttl := vault.own_token().get("explicit_max_ttl"):
-            yield Limit(explicit_max_ttl, "`token_explicit_max_ttl` of the bridge's login")
+            yield TtlLimit(explicit_max_ttl, "`token_explicit_max_ttl` of the bridge's login")
         return
     token_role = vault.leases.token_role()
     if not token_role:
         return
     if explicit_max_ttl := token_role.get("token_explicit_max_ttl"):
-        yield Limit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
+        yield TtlLimit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
     if token_role.get("token_period"):
         return  # the mount limits each renewal of a periodic token, but not its lifetime
-    yield _token_mount_limit(vault)
+    yield _max_ttl_of_token_mount(vault)
 
 
-def _token_mount_limit(vault: Vault) -> Limit:
-    return _mount_limit("auth/token", vault.leases.roles.max_lease_ttl("auth/token", "create"))
+def _max_ttl_of_token_mount(vault: Vault) -> TtlLimit:
+    return _ttl_limit_of_mount(
+        "auth/token", vault.leases.roles.max_lease_ttl("auth/token", "create")
+    )
 
 
-def _mount_limit(mount: str, seconds: float) -> Limit:
-    return Limit(seconds, f"`max_lease_ttl` of the mount {mount}/ (or of the server)")
+def _ttl_limit_of_mount(mount: str, seconds: float) -> TtlLimit:
+    return TtlLimit(seconds, f"`max_lease_ttl` of the mount {mount}/ (or of the server)")

@@ -91,7 +91,9 @@ class ReadUnits:
     @property
     def folders(self) -> Iterator[tuple[ReadUnit, UnbatchedReason | None]]:
         """The units of folders, each with the reason why it is read one by one, or None."""
-        return ((unit, self._unlistable_reason(unit)) for unit in self._units if unit.folder)
+        return (
+            (unit, self._why_folder_cannot_be_listed(unit)) for unit in self._units if unit.folder
+        )
 
     def units_at(self, now: float) -> tuple[ReadUnit, ...]:
         """Return the units to read now; an unlistable folder yields one unit for each source."""
@@ -100,7 +102,7 @@ class ReadUnits:
         }
         units: list[ReadUnit] = []
         for unit in self._units:
-            if self._unlistable_reason(unit):
+            if self._why_folder_cannot_be_listed(unit):
                 units += (ReadUnit((source,)) for source in unit)
             else:
                 units.append(unit)
@@ -111,7 +113,11 @@ class ReadUnits:
     def mark_unlistable(self, unit: ReadUnit, reason: UnbatchedReason, now: float) -> None:
         """Record that a unit's folder cannot be listed."""
         if unit.folder:
-            scope = _mount(unit.folder) if reason == UnbatchedReason.NOT_OFFERED else unit.folder
+            scope = (
+                _namespace_and_mount(unit.folder)
+                if reason == UnbatchedReason.NOT_OFFERED
+                else unit.folder
+            )
             self._unlistable[scope] = now + RETRY_LISTING_SECONDS, reason
 
     learn = mark_unlistable  # released name
@@ -122,10 +128,12 @@ class ReadUnits:
 
     relearn = retry_all_folders  # released name
 
-    def _unlistable_reason(self, unit: ReadUnit) -> UnbatchedReason | None:
+    def _why_folder_cannot_be_listed(self, unit: ReadUnit) -> UnbatchedReason | None:
         if unit.folder is None:
             return None
-        entry = self._unlistable.get(unit.folder) or self._unlistable.get(_mount(unit.folder))
+        entry = self._unlistable.get(unit.folder) or self._unlistable.get(
+            _namespace_and_mount(unit.folder)
+        )
         return entry[1] if entry else None
 
 
@@ -133,7 +141,7 @@ _Mount = tuple[str, str]
 """Namespace and mount."""
 
 
-def _mount(folder: Folder) -> _Mount:
+def _namespace_and_mount(folder: Folder) -> _Mount:
     return folder.namespace, folder.mount
 
 

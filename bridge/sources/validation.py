@@ -16,7 +16,7 @@ def as_mapping(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 
 
-def template_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
+def template_config_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     """Yield errors in a ``template``, and for keys that it replaces."""
     for key in ("format", "decode"):
         if key in secret:
@@ -30,7 +30,7 @@ def template_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationError
         yield ("secrets", name, "template"), error
 
 
-def credential_key_errors(
+def credential_content_config_errors(
     name: str, secret: Mapping[str, Any], fields: Sequence[str] = ("username", "password")
 ) -> ValidationErrors:
     """Yield errors in the content keys of a secret whose source issues credentials.
@@ -48,7 +48,7 @@ def credential_key_errors(
         if "decode" in secret:
             yield ("secrets", name, "decode"), "it is for one field of a KV path: leave this out"
         return
-    errors = list(template_key_errors(name, secret))
+    errors = list(template_config_errors(name, secret))
     yield from errors
     if fields and not errors and isinstance(secret["template"], str):
         from bridge.model.content.template import render_template  # noqa: PLC0415 - as above
@@ -60,7 +60,7 @@ def credential_key_errors(
             yield ("secrets", name, "template"), message
 
 
-def precheck_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
+def misplaced_precheck_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error if a source that is not a database login has a ``precheck``."""
     if "precheck" in secret:
         yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"
@@ -69,6 +69,6 @@ def precheck_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationError
 # Former names, which are released.
 Mistakes = ValidationErrors
 mapping = as_mapping
-of_template = template_key_errors
-of_credential = credential_key_errors
-of_precheck = precheck_key_errors
+of_template = template_config_errors
+of_credential = credential_content_config_errors
+of_precheck = misplaced_precheck_errors

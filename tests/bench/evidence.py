@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bridge.evidence.chain import head_after, next_record
+from bridge.evidence.chain import chain_head_after, next_record
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.text.times import timestamp
 from tests.bench.figures import ROOT, Figure, print_table
@@ -51,7 +51,7 @@ def write_log(file, rotations):
                     "asked_by": by,
                 }
                 record = next_record(body | more, head)
-                head = head_after(record, head)
+                head = chain_head_after(record, head)
                 out.write(json.dumps(record) + "\n")
 
 

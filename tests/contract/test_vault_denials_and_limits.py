@@ -16,7 +16,7 @@ from bridge.model.reasons import Reason
 from bridge.report.vault_status.documents import pack_as_string
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, TooManyStrings
+from bridge.servers.vault.documents import JsonLimitExceeded, KvDocumentStore
 from bridge.sources.kv.source import KvPath
 from tests.support.answers import Reply, answers
 from tests.support.fakes import Clock
@@ -181,8 +181,8 @@ def test_a_document_with_too_many_entries_is_accepted_as_one_string(lab: Lab) ->
         pytest.skip("Vault limits the entries of a document only from 1.20.3 on")
     settings = VaultSettings(address=lab.vault.address, auth=TokenFile(""))
     with closing(Vault.with_token(settings, lab.vault.token)) as vault:
-        store = Documents(vault.session, lab.mount)
+        store = KvDocumentStore(vault.session, lab.mount)
         for data in ({"paths": {f"p{n}": "x" for n in range(11_000)}}, {"rows": ["x"] * 11_000}):
-            with pytest.raises(TooManyStrings):
+            with pytest.raises(JsonLimitExceeded):
                 store.write("index", data)
             assert store.write("index", pack_as_string(data)).version

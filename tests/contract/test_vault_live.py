@@ -16,7 +16,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
-from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.kind import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 from tests.support.lab import Lab
 from tests.support.processes import eventually
@@ -42,7 +42,7 @@ def _path(lab: Lab, path: str = "db") -> KvPath:
 
 
 def _current(lab: Lab, vault: Vault) -> Identity | tuple[Reason, str]:
-    return _current_at(lab, read_document(vault.kv.metadata(_path(lab))), time.time())
+    return _current_at(lab, parse_kv_metadata(vault.kv.metadata(_path(lab))), time.time())
 
 
 def _current_at(lab: Lab, document: KvDocument, now: float) -> Identity | tuple[Reason, str]:
@@ -103,7 +103,7 @@ def test_version_is_readable_until_its_deletion_time(lab: Lab) -> None:
     lab.vault.put(f"{lab.mount}/metadata/db", delete_version_after="1h")
     lab.rotate("db")
     with _session(lab) as vault:
-        document = read_document(vault.kv.metadata(_path(lab)))
+        document = parse_kv_metadata(vault.kv.metadata(_path(lab)))
         ends = document.versions[1].deletion_time
         assert ends is not None
         assert isinstance(_current_at(lab, document, ends - 1), Identity)
@@ -118,7 +118,7 @@ def test_trimmed_versions_are_missing(lab: Lab) -> None:
     for _ in range(12):
         lab.rotate("db")
     with _session(lab) as vault:
-        document = read_document(vault.kv.metadata(_path(lab)))
+        document = parse_kv_metadata(vault.kv.metadata(_path(lab)))
         assert (document.current, sorted(document.versions)) == (12, [11, 12])
         with pytest.raises(VaultRefused) as raised:
             vault.kv.read_version(_path(lab), 3)

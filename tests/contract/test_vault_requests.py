@@ -7,7 +7,7 @@ import pytest
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, Custody, TokenFile, VaultSettings
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents
+from bridge.servers.vault.documents import KvDocumentStore
 from bridge.sources.kv.source import KvPath
 from tests.contract.intermediaries import ROLE, first
 from tests.contract.vault_sessions import PATH, approle, session
@@ -52,7 +52,7 @@ def test_a_gateway_sees_quoted_paths_common_methods_and_its_cookie(server, tmp_p
     server.reply = lambda _: Reply(200, body, {"Set-Cookie": "node=a; Path=/"})
     with closing(session(server, tmp_path)) as vault:
         vault.kv.read_version(KvPath("", "a/kv", "é ?#%41{x}"), 2)
-        Documents(vault.session, "kv").names("status/")
+        KvDocumentStore(vault.session, "kv").names("status/")
         vault.leases.renew("a/1")
     assert [(r.method, r.path, r.headers.get("Cookie")) for r in server.requests[1:]] == [
         ("GET", "/v1/a/kv/data/%C3%A9%20%3F%23%2541%7Bx%7D?version=2", None),

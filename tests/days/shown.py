@@ -22,7 +22,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service_kinds import with_kinds
-from bridge.observe.swarm.derived_view import DerivedView
+from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import Version
@@ -75,7 +75,7 @@ class Sidecar(Bench):
             return super().process(name)
         with (
             patch("tests.model.harness.process.CheckedPlanner", lambda _: IncrementalPlanner()),
-            patch("tests.model.harness.process.CheckedView", lambda _: DerivedView()),
+            patch("tests.model.harness.process.CheckedView", lambda _: ViewWithVersionsAndKinds()),
         ):
             return super().process(name)
 

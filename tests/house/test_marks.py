@@ -7,13 +7,13 @@ from tests.house.source import modules
 RAW = {
     "asides",
     "quarantine_for",
-    "block_for",
+    "blocked_rollout_to",
     "open_record",
-    "unproven_record",
-    "never_run_record",
+    "record_of_unproved_rollout",
+    "record_of_rollout_without_tasks",
 }
 # elsewhere they mean other things
-RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "untried_record"}
+RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "record_if_no_task_ran_and_not_good"}
 READERS = {
     "bridge/released/verdicts.py",
     "credentials/usable.py",

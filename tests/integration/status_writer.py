@@ -24,7 +24,7 @@ from bridge.model.versions.labels import GOOD, labels_of
 from bridge.publish.vault_status.writer import StatusWriter
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
-from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.kind import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -86,7 +86,7 @@ class Scene:
         return self.server.get(f"{self.mount}/metadata/db")
 
     def world(self, tasks=None):
-        document = read_document(self.metadata())
+        document = parse_kv_metadata(self.metadata())
         labels = labels_of(self.desired.instance, "db", self.path.current(document, 0)[1])
         secret = DockerSecret("id-db_v1", "db_v1", 0.0, {**labels, GOOD: PATH_CREATED})
         service = service_of("api", "db_v1", update_started=0.0)

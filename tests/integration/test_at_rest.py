@@ -14,7 +14,7 @@ from bridge.leader.lease import LeaderLease
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.stored.requests import REQUEST_PREFIX, OperatorRequest, RequestCommand
 from bridge.model.text.times import timestamp
-from bridge.servers.label_writes import update_existing_state
+from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.swarm import Swarm
 from tests.support.audit_log import AuditedVault
 from tests.support.database import Database
@@ -41,7 +41,7 @@ def test_wait_names_the_next_read_and_a_request_does_not_wait_for_it(lab):
     # Only the request itself: a command on another manager cannot prompt this bridge.
     request = OperatorRequest(do=RequestCommand.RETRY, at=timestamp(time.time()))
     with closing(Swarm(DockerSettings(lab.swarm.host))) as swarm:
-        update_existing_state(
+        update_state_config_if_exists(
             swarm, lab.name("bridge"), {REQUEST_PREFIX + lab.name("db"): request.write()}, {}
         )
     eventually(lambda: 2 in lab.versions("db"))

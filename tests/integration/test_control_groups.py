@@ -9,7 +9,7 @@ import pytest
 from bridge.errors import VaultRefused
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.servers.vault import Vault
-from bridge.servers.vault.admin import Admin
+from bridge.servers.vault.admin import VaultAdminClient
 from bridge.servers.vault.control_groups import FIRST_PAUSE
 from bridge.servers.vault.http import HttpError
 
@@ -48,7 +48,7 @@ def settings_of(lab):
 
 def test_an_administrators_write_is_not_taken_for_done(lab):
     token = held_token(lab, "sys/policies/acl/*")
-    with closing(Admin(settings_of(lab), token)) as admin:
+    with closing(VaultAdminClient(settings_of(lab), token)) as admin:
         with pytest.raises(VaultRefused, match="control group"):
             admin.write(f"sys/policies/acl/{lab.name('new')}", {"policy": "# nothing"})
         with pytest.raises(VaultRefused, match="control group"):

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from bridge.model.swarm import engine_rights as rights
-from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
+from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from tests.support.haproxy import FilteringProxy
 from tests.support.lab import Lab
 from tests.support.processes import eventually
@@ -25,7 +25,7 @@ NEEDED = [right for right in RIGHTS if not right.optional]
 Filtered = Callable[..., FilteringProxy]
 
 
-def _used_rights(proxy: FilteringProxy) -> set[EngineRight]:
+def _used_rights(proxy: FilteringProxy) -> set[PermittedEngineCall]:
     """Return the rights that the passed requests used."""
     return {
         right
@@ -76,7 +76,7 @@ def scene(lab: Lab) -> Iterator[Lab]:
 
 @pytest.mark.parametrize("right", FIRST, ids=str)
 def test_status_names_a_missing_read_right(
-    lab: Lab, filtered: Filtered, right: EngineRight
+    lab: Lab, filtered: Filtered, right: PermittedEngineCall
 ) -> None:
     lab.docker_host = filtered(without=[right]).address
     lab.secret("db", {})
@@ -94,7 +94,7 @@ def test_bridge_warns_and_continues_without_events(lab: Lab, filtered: Filtered)
     assert process.stop() == 0
 
 
-def _fails_without(lab: Lab, filtered: Filtered, right: EngineRight) -> None:
+def _fails_without(lab: Lab, filtered: Filtered, right: PermittedEngineCall) -> None:
     lab.docker_host = filtered(without=[right]).address
     lab.rotate("db")
     process = lab.start()
@@ -104,7 +104,7 @@ def _fails_without(lab: Lab, filtered: Filtered, right: EngineRight) -> None:
 
 @pytest.mark.parametrize("right", [rights.UPDATE_SERVICE], ids=str)
 def test_rollout_fails_and_names_the_missing_right(
-    scene: Lab, filtered: Filtered, right: EngineRight
+    scene: Lab, filtered: Filtered, right: PermittedEngineCall
 ) -> None:
     _fails_without(scene, filtered, right)
 
@@ -112,7 +112,7 @@ def test_rollout_fails_and_names_the_missing_right(
 @pytest.mark.acceptance
 @pytest.mark.parametrize("right", [r for r in LATER if r != rights.UPDATE_SERVICE], ids=str)
 def test_any_other_missing_right_is_named(
-    scene: Lab, filtered: Filtered, right: EngineRight
+    scene: Lab, filtered: Filtered, right: PermittedEngineCall
 ) -> None:
     if right == rights.CREATE_CONFIG:
         scene.swarm.call("DELETE", f"/configs/vault-bridge.{scene.name('bridge')}.leader")

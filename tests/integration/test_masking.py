@@ -154,7 +154,9 @@ def test_password_in_a_refused_statement_is_masked(lab, database):
             assert "zzz" in answered.value.response.text
 
             with pytest.raises(VaultError) as raised:
-                vault.leases._issued(DatabaseRole("", database.mount, "app"), lab.vault.token, "")  # noqa: SLF001
+                vault.leases._issue_with_custody_token(  # noqa: SLF001
+                    DatabaseRole("", database.mount, "app"), lab.vault.token, ""
+                )
             assert "zzz" not in str(raised.value)
             assert f"SQLSTATE {code}" in str(raised.value)
             assert "`creation_statements`" in str(raised.value)

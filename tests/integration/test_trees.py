@@ -18,7 +18,7 @@ from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import PathList
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents
+from bridge.servers.vault.documents import KvDocumentStore
 from bridge.sources.kv.source import KvPrefix
 from tests.contract.sides import new_mount
 from tests.support.lab import Lab
@@ -57,7 +57,7 @@ def test_a_pagination_limit_hides_no_name(vault: VaultServer, tmp_path: Path, li
     with closing(Vault(settings)) as client:
         assert client.lists.list_paths(KvPrefix("", mount, "apps")).paths == paths
         # `wait` finds the instances in this way, and must overlook none.
-        documents = Documents(client.session, mount)
+        documents = KvDocumentStore(client.session, mount)
         assert documents.names("apps/c/") == ["w", "x", "y", "z"]
         assert documents.names("none/") == []
     vault.unmount(mount)

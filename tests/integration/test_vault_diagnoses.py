@@ -64,8 +64,10 @@ def test_a_repeated_custody_token_is_refused_and_not_revoked(
     lab, database, leased_database, monkeypatch
 ):
     """A cache that ignores headers and does not mark its answers would cause this."""
-    create, cache = Leases._custody_token, {}  # noqa: SLF001
-    monkeypatch.setattr(Leases, "_custody_token", lambda *a: cache.setdefault("", create(*a)))
+    create, cache = Leases._create_custody_token, {}  # noqa: SLF001
+    monkeypatch.setattr(
+        Leases, "_create_custody_token", lambda *a: cache.setdefault("", create(*a))
+    )
     leased = leased_database(services=())
     leased.issue_first_generation()
     leased.ask()

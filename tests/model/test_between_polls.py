@@ -6,10 +6,10 @@ from functools import partial
 import pytest
 
 from bridge.model.configuration.desired import Retain
-from bridge.model.stored.vault_reads import READ, FreshPaths, VaultRead
+from bridge.model.stored.vault_reads import READ, VaultRead, VaultReadAnswer
 from bridge.operate import fresh_read
 from bridge.operate.requests import Operator, RequestRefused
-from bridge.servers.label_writes import write_state
+from bridge.servers.label_writes import write_state_config_labels
 from tests.support.commands import at_rest, read_by_leader, run_command
 from tests.support.fakes import POISON, Crash
 from tests.support.fakes.store import secrets_of
@@ -277,9 +277,11 @@ def test_a_leader_that_is_stuck_only_delays_the_command(monkeypatch):
 def test_the_label_of_a_killed_command_is_removed():
     stack = Resting()
     question = VaultRead(secrets=("unknown",), at=stack.clock.text)
-    write_state(stack.swarm, "default", {f"{READ}1": question.write(), f"{READ}2": "{"}, {})
+    write_state_config_labels(
+        stack.swarm, "default", {f"{READ}1": question.write(), f"{READ}2": "{"}, {}
+    )
     stack.seconds_pass(2)
-    assert stack.look().reads == {"1": replace(question, answer=FreshPaths())}
+    assert stack.look().reads == {"1": replace(question, answer=VaultReadAnswer())}
     stack.clock.now += fresh_read.ABANDONED_AFTER_SECONDS
     stack.seconds_pass(2)
     assert not stack.look().reads

@@ -28,7 +28,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import certificate_labels, custody_meta
+from bridge.model.stored.leased import certificate_labels, custody_token_metadata
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.operate.requests import Operator
@@ -42,7 +42,7 @@ from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import NewCredential, PreparedCredential
 from bridge.sources.kv.source import KvPath
-from bridge.sources.leased.kind import AnyEngine, LeasedSection
+from bridge.sources.leased.kind import GenericLeasingKind, LeasedSection
 from bridge.sources.pki.kind import Pki, PkiSection
 from bridge.sources.static.source import StaticRoles
 from tests.model.harness.bench import Bench
@@ -57,7 +57,7 @@ NOTICE = 10.0
 ROLE = DatabaseRole("", "db", "db")
 SOURCES = {
     "dynamic": ROLE,
-    "any engine": AnyEngine().source(LeasedSection(path="db/creds/db"), ""),
+    "any engine": GenericLeasingKind().source(LeasedSection(path="db/creds/db"), ""),
     "pipeline": KvPath("", "kv", "db"),
     "static pair": StaticRoles("", "db", ("a", "b")),
     "static role": StaticRoles("", "db", ("a",)),
@@ -123,7 +123,7 @@ class Site(Bench):
         for owner, name, answer in (
             (Pki, "look", lambda *_, **__: issuer),
             (Pki, "prepare", lambda *_: PreparedCredential(certificate)),
-            (AnyEngine, "look", lambda *_, **__: RoleDocument(0.0, 0.0)),
+            (GenericLeasingKind, "look", lambda *_, **__: RoleDocument(0.0, 0.0)),
             (self.vault.statics, "role", self.vault.statics.role),
         ):
             monkeypatch.setattr(owner, name, answering(answer))
@@ -133,7 +133,7 @@ class Site(Bench):
             monkeypatch.setattr(self.leases, "issue", lambda _, meta: issue(ROLE, meta))
 
     def the_pipeline_writes(self, **fields):
-        issued = self.leases.issue(ROLE, custody_meta("default", "db"))
+        issued = self.leases.issue(ROLE, custody_token_metadata("default", "db"))
         ids = {"id": issued.lease, "accessor": issued.accessor}
         self.vault.put("db", {**issued.fields, **ids, **fields})
 

@@ -17,7 +17,7 @@ def test_a_stray_file_stays_while_vault_is_unreachable():
     settings = {"in_flight": 1, "everybody": False, "lags": False, "keep": 1, "skips": True}
     model.begin(actions=("pause",) * 3, replicas=(1, 1, 1), **settings)
     model.killed(after=2, done=False)
-    assert model.look().orphaned_parts
+    assert model.look().files_without_a_version
     model.away(times=2)
     model.teardown()
 

@@ -58,7 +58,7 @@ def test_the_rotation_ends_without_an_operator_once_the_release_is_corrected():
 def test_the_model_notices_a_release_that_is_resumed():
     model = before_a_release()
     without_gate = patch(
-        "bridge.decide.rollout.admitting.gates.failed_release_hold", return_value=None
+        "bridge.decide.rollout.admitting.gates.hold_during_failed_release", return_value=None
     )
     with without_gate, pytest.raises(AssertionError, match="is resumed"):
         model.somebodys_broken_release("a", seconds=8, is_corrected=False)

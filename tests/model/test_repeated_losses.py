@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reasons import Reason, State
-from bridge.report.vault_status.completion import complete_version
+from bridge.report.vault_status.completion import fully_rolled_out_version
 from tests.model.models.leased_model import LeasedModel, at_rest
 
 
@@ -78,4 +78,4 @@ def test_replaced_losses_stay_in_the_status_and_keep_no_rotation_from_being_comp
     assert (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
     swarm = model.look()
     versions = swarm.versions_of("default", "db")
-    assert complete_version(condition, versions, swarm, model.plan.rollouts) == versions[0]
+    assert fully_rolled_out_version(condition, versions, swarm, model.plan.rollouts) == versions[0]

@@ -170,7 +170,7 @@ def test_a_newer_version_is_tried_if_nodes_reject_the_tasks_of_a_rollback() -> N
     pair.seconds_pass(40)
     pair.comes("db", "newer")
     pair.seconds_pass(20)
-    assert pair.look().versions_of("default", "db")[0].block_for(pair.service)
+    assert pair.look().versions_of("default", "db")[0].blocked_rollout_to(pair.service)
 
 
 @pytest.mark.parametrize(("paused", "tries"), [(False, 2), (True, 1)])

@@ -14,7 +14,7 @@ from bridge.config import Configuration
 from bridge.errors import BridgeError
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.operate import follow  # noqa: F401 - imported before `Swarm` is patched
-from bridge.operate.fresh_read import read_through_leader
+from bridge.operate.fresh_read import ask_leader_to_read_vault
 from bridge.operate.requests import Operator
 
 
@@ -32,7 +32,7 @@ def _holder(bench, *_):
 
 def read_by_leader(bench, secrets):
     with patch("bridge.operate.fresh_read.read_lease_holder", partial(_holder, bench)):
-        return read_through_leader(
+        return ask_leader_to_read_vault(
             bench.swarm, "default", bench.clock, secrets, sleep=lambda _: bench.seconds_pass(1)
         )
 

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Collection
 from pathlib import Path
 
-from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
+from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from bridge.report.policy.engine import SILENCE_READS_RULE, haproxy_config
 from tests.support.processes import Server
 from tests.support.requirements import HAPROXY
@@ -26,8 +26,8 @@ class FilteringProxy:
         self,
         folder: Path,
         engine: str,
-        without: Collection[EngineRight] = (),
-        more: Collection[EngineRight] = (),
+        without: Collection[PermittedEngineCall] = (),
+        more: Collection[PermittedEngineCall] = (),
     ) -> None:
         folder.mkdir()
         listen = folder / "engine.sock"

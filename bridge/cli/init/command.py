@@ -48,50 +48,58 @@ def _parse_secrets(
         raise click.BadParameter(str(error)) from None
 
 
-def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
+def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     """Return an option that defaults to the empty string."""
     return click.option(*names, **{"default": "", **settings})
 
 
 @command
-@_option("--address", metavar="URL", help="Address of Vault; or $VAULT_ADDR or $BAO_ADDR.")
-@_option(
+@_option_with_empty_default(
+    "--address", metavar="URL", help="Address of Vault; or $VAULT_ADDR or $BAO_ADDR."
+)
+@_option_with_empty_default(
     "--namespace", metavar="NAME", help="Vault namespace; or $VAULT_NAMESPACE or $BAO_NAMESPACE."
 )
-@_option(
+@_option_with_empty_default(
     "--ca",
     metavar="FILE",
     type=click.Path(),
     help="Private CA that signed Vault's certificate; or $VAULT_CACERT or $BAO_CACERT.",
 )
-@_option("--auth", type=click.Choice(METHODS), default=None, help="Auth method. Default: approle.")
-@_option("--auth-mount", metavar="PATH", help="Mount of the auth method. Default: its name.")
-@_option(
+@_option_with_empty_default(
+    "--auth", type=click.Choice(METHODS), default=None, help="Auth method. Default: approle."
+)
+@_option_with_empty_default(
+    "--auth-mount", metavar="PATH", help="Mount of the auth method. Default: its name."
+)
+@_option_with_empty_default(
     "--secret-id-ttl",
     metavar="DURATION",
     default="0s",
     help="Lifetime of the AppRole's secret ids, as in 32d. Default: 0s, no expiry.",
 )
-@_option("--role", metavar="NAME", help="Role for jwt or cert. Default: swarm-bridge[-INSTANCE].")
-@_option(
+@_option_with_empty_default(
+    "--role", metavar="NAME", help="Role for jwt or cert. Default: swarm-bridge[-INSTANCE]."
+)
+@_option_with_empty_default(
     "--run-as",
     type=click.Choice((STACK, MACHINE)),
     default=None,
     help="Run as a stack behind a proxy (the default), or directly on the machine, as with"
     " systemd.",
 )
-@_option(
+@_option_with_empty_default(
     "--instance",
     metavar="NAME",
     help="Name that distinguishes bridges on one swarm. Default: default.",
 )
-@_option(
+@_option_with_empty_default(
     "--docker-host",
     metavar="URL",
     envvar="DOCKER_HOST",
     help="Docker engine that this command connects to. Default: $DOCKER_HOST, or Docker's context.",
 )
-@_option(
+@_option_with_empty_default(
     "--mount", metavar="PATH", help="KV v2 mount for the secrets and the status. Default: secret."
 )
 @click.option(
@@ -102,7 +110,7 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     callback=_parse_secrets,
     help="A secret from KV; without FIELD, all fields as JSON. May be repeated.",
 )
-@_option(
+@_option_with_empty_default(
     "--database-mount", metavar="PATH", help="Mount of the database engine. Default: database."
 )
 @click.option(
@@ -113,7 +121,7 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
     callback=_parse_secrets,
     help="A credential of a dynamic role of the database engine. May be repeated.",
 )
-@_option(
+@_option_with_empty_default(
     "--docker-prefix",
     metavar="PREFIX",
     help="Prefix of the names of the bridge's own Docker secrets. Default: vault_.",
@@ -126,10 +134,10 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
 @click.option(
     "--write-stack", is_flag=True, help="Also write a launcher and the stack with HAProxy instead."
 )
-@_option(
+@_option_with_empty_default(
     "--stack-name", metavar="NAME", help="Stack name for the launcher. Default: bridge[-INSTANCE]."
 )
-@_option(
+@_option_with_empty_default(
     "--image",
     metavar="IMAGE",
     envvar="BRIDGE_IMAGE",
@@ -156,13 +164,13 @@ def _option(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
 @click.option(
     "--apply", is_flag=True, help="Write the policies and roles to Vault, after showing them."
 )
-@_option(
+@_option_with_empty_default(
     "--admin-token-file",
     metavar="FILE",
     type=click.Path(),
     help="File with an administrator's token, for --apply. Default: the token of `vault`.",
 )
-@_option(
+@_option_with_empty_default(
     "--admin-token-env",
     metavar="NAME",
     help="Environment variable with that token.",
@@ -206,7 +214,7 @@ def init(options: Options, /, **given: Any) -> None:
     networks.warn_of_loopback(answers)
     login = ExistingLogin()
     if init_options.existing:
-        _warn_of_former_name(configuration)
+        _advise_on_keeping_policy_name(configuration)
         stack = init_stack.stack_name(Path(options.config), answers, init_options)
         login = find_login(configuration, answers, init_options.docker_prefix, stack)
     # This may refuse a path, so it comes before any write.
@@ -288,10 +296,10 @@ def _login_steps(
             yield f"Store its {part} in the swarm: {create_command}"
 
 
-def _warn_of_former_name(configuration: Configuration) -> None:
-    from bridge.report.policy.script import shared_policy_name_advice
+def _advise_on_keeping_policy_name(configuration: Configuration) -> None:
+    from bridge.report.policy.script import default_policy_name_advice
 
-    for line in shared_policy_name_advice(
+    for line in default_policy_name_advice(
         configuration.desired.instance, configuration.settings.vault
     ):
         say(line, err=True)
@@ -424,7 +432,7 @@ def _open_vault_setup_for(
     else:
         token = environment.operator_token(vault.address)
     with (
-        _open_store(configuration, answers, given) as store,
+        _open_credential_store(configuration, answers, given) as store,
         networks.advising_network_option(vault, answers),
         open_vault_setup(
             configuration, token, store, answers.ca, force=given.force, connection=vault
@@ -434,7 +442,7 @@ def _open_vault_setup_for(
 
 
 @contextmanager
-def _open_store(
+def _open_credential_store(
     configuration: Configuration, answers: Answers, given: InitOptions
 ) -> Iterator[CredentialStore]:
     """Yield the files or the Docker secrets that get the bridge's credential."""
@@ -451,13 +459,15 @@ def _open_store(
     if not answers.stack:
         raise click.UsageError("--docker-secrets needs --run-as stack")
     with closing(swarm_of(answers)) as swarm:
-        warnings = list(_hand_made_warnings(answers, swarm.secrets()))
+        warnings = list(_hand_made_name_clash_warnings(answers, swarm.secrets()))
         yield SwarmCredentialStore(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
     for warning in warnings:  # after the policies, which would scroll them away
         say(warning, err=True)
 
 
-def _hand_made_warnings(answers: Answers, secrets: list[dict[str, Any]]) -> Iterator[str]:
+def _hand_made_name_clash_warnings(
+    answers: Answers, secrets: list[dict[str, Any]]
+) -> Iterator[str]:
     """Yield a warning for each new entry whose name belongs to a hand-made Docker secret."""
     from bridge.model.versions.labels import INSTANCE
     from bridge.model.versions.names import is_hand_made

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from bridge.keys.vault_variables import VaultVariables
 
 
-def _variables() -> VaultVariables:
+def _read_vault_variables() -> VaultVariables:
     from bridge.keys.vault_variables import VaultVariables
 
     return VaultVariables.of_operator(os.environ, prefer_agent=False)
@@ -27,7 +27,7 @@ def with_environment_answers(given: InitOptions) -> InitOptions:
     """Return the options with the first answers, and name the variables that have no effect."""
     from bridge.keys.vault_variables import TOKEN, ignored_proxy
 
-    variables = _variables()
+    variables = _read_vault_variables()
     settings = variables.settings
     ca = settings.get("ca_file", "")
     if given.existing:
@@ -47,13 +47,13 @@ def with_environment_answers(given: InitOptions) -> InitOptions:
             messages.append(f"${variables.variable_for('ca_file')} is ignored: {why}")
         else:
             given = replace(given, ca=ca)
-    messages += _missing_files(variables, answered)
+    messages += _missing_tls_file_messages(variables, answered)
     for message in filter(None, (*messages, ignored_proxy(variables, given.address))):
         say(f"Note: {message}.", err=True)
     return given
 
 
-def _missing_files(variables: VaultVariables, answered: set[str]) -> Iterator[str]:
+def _missing_tls_file_messages(variables: VaultVariables, answered: set[str]) -> Iterator[str]:
     for key in ("ca_file", "cert_file", "key_file"):
         file = variables.settings.get(key)
         if file and key not in answered and not os.path.lexists(file):
@@ -64,7 +64,7 @@ def _missing_files(variables: VaultVariables, answered: set[str]) -> Iterator[st
 
 def connection_keys() -> dict[str, str]:
     """Return the server name and the proxy as keys below ``vault``. Raises ``click.UsageError``."""
-    variables = _variables()
+    variables = _read_vault_variables()
     settings = variables.settings
     if "@" in settings.get("proxy", ""):
         variable = variables.variable_for("proxy")
@@ -74,7 +74,9 @@ def connection_keys() -> dict[str, str]:
 
 def has_another_address(address: str) -> bool:
     """Return whether the operator's variables name an address, and not this one."""
-    return _variables().settings.get("address", address).rstrip("/") != address.rstrip("/")
+    return _read_vault_variables().settings.get("address", address).rstrip("/") != address.rstrip(
+        "/"
+    )
 
 
 def operator_token(address: str) -> str:
@@ -82,7 +84,7 @@ def operator_token(address: str) -> str:
     from bridge.cli.wait.environment import find_token, with_sudo_hint
     from bridge.errors import LoginRefused
 
-    variables = _variables()
+    variables = _read_vault_variables()
     options = "--admin-token-env NAME or --admin-token-file FILE"
     variable = variables.variable_for("address")
     # The token belongs to the environment's server. Any other one could use it there.
@@ -107,11 +109,11 @@ def operator_token(address: str) -> str:
 
 def without_unused_agent() -> dict[str, str]:
     """Return the environment without an agent's address, if it has the server's too."""
-    unused = _variables().unused_address
+    unused = _read_vault_variables().unused_address
     return {name: value for name, value in os.environ.items() if name != unused}
 
 
 def client_certificate() -> dict[str, str]:
     """Return the files of the operator's client certificate as keys below ``vault``."""
-    settings = _variables().settings
+    settings = _read_vault_variables().settings
     return {key: absolute(settings[key]) for key in ("cert_file", "key_file") if key in settings}

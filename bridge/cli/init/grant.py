@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from bridge.model.configuration.settings import VaultSettings
     from bridge.report.policy.hcl import VaultWrite
     from bridge.servers.swarm import Swarm
-    from bridge.servers.vault.admin import Admin
+    from bridge.servers.vault.admin import VaultAdminClient
 
 OWNER_ONLY_MODE = 0o600
 ROLE_ID, SECRET_ID, CA = "role_id", "secret_id", "ca"
@@ -122,7 +122,7 @@ class PendingVaultSetup:
         missing: The parts of the credential that have to be written.
     """
 
-    admin: Admin = field(repr=False)
+    admin: VaultAdminClient = field(repr=False)
     place: CredentialStore
     new: tuple[VaultWrite, ...]
     other: tuple[tuple[VaultWrite, tuple[str, ...]], ...]
@@ -200,15 +200,15 @@ def open_vault_setup(
         VaultError: Vault gives no usable answer, or denies the request.
     """
     from bridge.report.policy.rules import login_role, setup_writes
-    from bridge.servers.vault.admin import Admin
+    from bridge.servers.vault.admin import VaultAdminClient
 
     vault = configuration.settings.vault
     role = login_role(vault) if vault.auth.secret_id else ""
     connection = connection or replace(vault, ca_file=ca)
-    with _advising_ca_option(ca), closing(Admin(connection, token)) as admin:
+    with _suggest_ca_option_on_error(ca), closing(VaultAdminClient(connection, token)) as admin:
         wanted = setup_writes(configuration.desired, vault)
         new, existing = _compare_with_vault(admin, wanted)
-        missing = _missing_parts(admin, role, store, force=force) if role else ()
+        missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
         data = b""
         if isinstance(store, SwarmCredentialStore) and ca:
             with unreadable_as_usage_error(ca):
@@ -235,7 +235,7 @@ def open_vault_setup(
 
 
 @contextmanager
-def _advising_ca_option(ca: str) -> Iterator[None]:
+def _suggest_ca_option_on_error(ca: str) -> Iterator[None]:
     """Replace the advice to set ``vault.ca_file``: `init` takes the CA only from ``--ca``."""
     try:
         yield
@@ -248,7 +248,7 @@ def _advising_ca_option(ca: str) -> Iterator[None]:
 
 
 def _compare_with_vault(
-    admin: Admin, wanted: tuple[VaultWrite, ...]
+    admin: VaultAdminClient, wanted: tuple[VaultWrite, ...]
 ) -> tuple[tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]]]:
     """Return the writes that are new, and the existing ones with their differing fields."""
     stored = [(write, admin.find(write.path)) for write in wanted]
@@ -256,8 +256,8 @@ def _compare_with_vault(
     return tuple(write for write, data in stored if data is None), existing
 
 
-def _missing_parts(
-    admin: Admin, role: str, store: CredentialStore, *, force: bool
+def _credential_parts_to_write(
+    admin: VaultAdminClient, role: str, store: CredentialStore, *, force: bool
 ) -> tuple[str, ...]:
     """Return the parts of the credential that have to be written."""
     role_id = admin.role_id(role)

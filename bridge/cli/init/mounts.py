@@ -10,13 +10,15 @@ from bridge.config.kv_mounts import kv_mounts
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.servers.vault.admin import Admin
+    from bridge.servers.vault.admin import VaultAdminClient
 
 _ANOTHER_MOUNT = "To use another mount, repeat `init` with --mount PATH and --force"
 _EDIT_MOUNT = "To use another mount, correct `mount` in the configuration"
 
 
-def mount_warnings(admin: Admin, configuration: Configuration, *, existing: bool) -> Iterator[str]:
+def mount_warnings(
+    admin: VaultAdminClient, configuration: Configuration, *, existing: bool
+) -> Iterator[str]:
     """Yield a warning for each mount of the configuration that is not known to be KV v2.
 
     None of them refuses: Vault hides a mount from a token that has no rights in it.

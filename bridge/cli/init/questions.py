@@ -204,7 +204,7 @@ def answers_from_configuration(
 
     vault, host = configuration.settings.vault, configuration.settings.docker.host
     stack = run_as == "stack" if run_as else host == PROXY_ADDRESS
-    method, files = _login_files(vault.auth)
+    method, files = _auth_method_and_files(vault.auth)
     answers = Answers(
         address=vault.address,
         namespace=vault.namespace,
@@ -222,11 +222,11 @@ def answers_from_configuration(
         ]
         expected += [("docker.host", host, PROXY_ADDRESS)]
         expected += [("vault.ca_file", vault.ca_file, answers.file("vault_ca"))] * bool(answers.ca)
-        _require_stack_values(expected)
+        _require_config_matches_stack(expected)
     return answers
 
 
-def _require_stack_values(expected: list[tuple[str, str, str]]) -> None:
+def _require_config_matches_stack(expected: list[tuple[str, str, str]]) -> None:
     mismatches = [
         f"{key} is {actual}, and {in_stack} there"
         for key, actual, in_stack in expected
@@ -241,10 +241,10 @@ def _require_stack_values(expected: list[tuple[str, str, str]]) -> None:
 
 def credential_files(auth: Auth) -> dict[str, Path]:
     """Return the files with the bridge's credential, by their purpose."""
-    return {purpose: Path(file) for _, purpose, file in _login_files(auth)[1]}
+    return {purpose: Path(file) for _, purpose, file in _auth_method_and_files(auth)[1]}
 
 
-def _login_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str], ...]]:
+def _auth_method_and_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str], ...]]:
     """Return the login method, and the key, purpose and path of each of its files."""
     from bridge.setup.first_config import CREDENTIALS
 

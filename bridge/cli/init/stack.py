@@ -38,7 +38,7 @@ def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher
     if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
         raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
     name = stack_name(config, answers, given)
-    return Launcher(config, stack_file_of(config), name, given.image or _own_image(answers))
+    return Launcher(config, stack_file_of(config), name, given.image or _bridge_image_name(answers))
 
 
 def stack_file_of(config: Path) -> Path:
@@ -80,7 +80,7 @@ def _is_launcher_installed(launcher: Launcher) -> bool:
     return program_path is not None and Path(program_path).resolve() == launcher.file.resolve()
 
 
-def _own_image(answers: Answers) -> str:
+def _bridge_image_name(answers: Answers) -> str:
     from bridge.sidecar.engine import PYTHON, open_engine
 
     if sys.executable == PYTHON and (container := this_container()):
@@ -104,7 +104,7 @@ def _text_of(file: Path) -> str:
     return ""
 
 
-def _keeps_edits(given: InitOptions) -> bool:
+def _keeps_existing_stack_edits(given: InitOptions) -> bool:
     return given.guard and given.existing and not given.force
 
 
@@ -113,7 +113,7 @@ def move_to_guard(launcher: Launcher, given: InitOptions) -> None:
     from bridge.sidecar.guarding import stack_with_guard
 
     file = launcher.stack_file
-    if not _keeps_edits(given) or not file.exists() or has_guard(file):
+    if not _keeps_existing_stack_edits(given) or not file.exists() or has_guard(file):
         return
     present = _text_of(file)
     text = stack_with_guard(present)
@@ -166,7 +166,7 @@ def stack_files_to_write(
         )
         if not token.exists():
             contents[token] = secrets.token_urlsafe(32)
-    elif _keeps_edits(given) and has_guard(file):
+    elif _keeps_existing_stack_edits(given) and has_guard(file):
         del contents[file]  # it is as it was asked for, with the operator's edits
     return contents, {launcher.file: MODE, token: 0o600}
 
@@ -184,7 +184,7 @@ def next_steps(
     if answers.publish:
         yield f"The status page will be at port {answers.publish} of each manager."
         yield f"Log in with any name, and the content of {Path(answers.folder, TOKEN)} as password."
-    yield from _alias_steps(answers, launcher.file.name if launcher else program)
+    yield from _next_steps_for_aliases(answers, launcher.file.name if launcher else program)
     yield "Next:"
     if launcher:
         if not _is_launcher_installed(launcher):
@@ -198,7 +198,7 @@ def next_steps(
         yield from (f"  {program} check", f"  {program} run")
 
 
-def _alias_steps(answers: Answers, program: str) -> Iterator[str]:
+def _next_steps_for_aliases(answers: Answers, program: str) -> Iterator[str]:
     secrets = (*answers.secrets, *answers.databases)
     names = [secret.name for secret in secrets if answers.has_alias(secret)]
     if not names:

@@ -38,7 +38,7 @@ from bridge.report.vault_status.verdict import (
     absent_bridge_verdict,
 )
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, kv2_mounts
+from bridge.servers.vault.documents import KvDocumentStore, kv2_mounts
 
 _RETRY_PAUSES = (0.5, 1.0, 2.0)
 """Seconds between reads of an instance whose bridge is writing its pages."""
@@ -59,7 +59,7 @@ def read_listings(
     now = vault_time(vault)
     locations = [
         split_mount_and_path(vault, prefix)[:2] for prefix in prefixes
-    ] or _default_locations(vault)
+    ] or _default_status_locations(vault)
     listings: list[InstanceListing] = []
     used_prefixes = set()
     for label, mount, folder in instance_folders(vault, locations, instances):
@@ -78,11 +78,11 @@ def read_listings(
     return listings, now
 
 
-def _default_locations(vault: Vault) -> list[tuple[str, str]]:
+def _default_status_locations(vault: Vault) -> list[tuple[str, str]]:
     default, used = StatusSettings(), []
     for mount in dict.fromkeys((default.mount, *kv2_mounts(vault.session))):
         with suppress(*PERMISSION_ERRORS):
-            if Documents(vault.session, mount).names(f"{default.prefix}/"):
+            if KvDocumentStore(vault.session, mount).names(f"{default.prefix}/"):
                 used.append(mount)
     return [(mount, default.prefix) for mount in used or [default.mount]]
 
@@ -90,7 +90,7 @@ def _default_locations(vault: Vault) -> list[tuple[str, str]]:
 class _InstanceReader:
     def __init__(self, vault: Vault, label: str, mount: str, folder: str) -> None:
         self._vault, self._label, self._mount, self._folder = vault, label, mount, folder
-        self._store = Documents(vault.session, mount)
+        self._store = KvDocumentStore(vault.session, mount)
 
     def read(self, sleep: Callable[[float], None]) -> InstanceListing | None:
         """Return the instance's listing; None if it is retired."""
@@ -102,30 +102,32 @@ class _InstanceReader:
             return inventory.unreadable_listing(self._label, verdict)
 
     def _read_listing(self, sleep: Callable[[float], None]) -> InstanceListing | None:
-        instance, pages = self._read_pages()
+        instance, pages = self._read_heartbeat_and_pages()
         for pause in _RETRY_PAUSES:
-            if instance is None or not _is_being_written(instance, pages):
+            if instance is None or not _is_listing_partly_written(instance, pages):
                 break
             sleep(pause)
-            instance, pages = self._read_pages()
+            instance, pages = self._read_heartbeat_and_pages()
         if instance is None:
             return None
         if pages and len(pages) == pages[0].pages:
             listing = inventory.listing_from_pages(self._label, instance, pages)
         else:
-            listing = inventory.listing_from_documents(self._label, self._with_documents(instance))
-        return replace(listing, last_request=self._last_request(instance))
+            listing = inventory.listing_from_documents(
+                self._label, self._with_status_documents(instance)
+            )
+        return replace(listing, last_request=self._last_request_summary(instance))
 
-    def _last_request(self, instance: InstanceDocuments) -> str:
+    def _last_request_summary(self, instance: InstanceDocuments) -> str:
         """Return the latest answer, unless a newer one is still to be written."""
-        if not (instance.heartbeat and instance.heartbeat.vouches_for(REQUESTS)):
+        if not (instance.heartbeat and instance.heartbeat.confirms_up_to_date(REQUESTS)):
             return ""
-        status = parse(RequestsStatus, self._read_data(REQUESTS))
+        status = parse(RequestsStatus, self._read_document_data(REQUESTS))
         if status is None or status.state == "Off":
             return ""
         return f"Requests are not read: {status.message}" if status.message else status.summary
 
-    def _read_pages(self) -> tuple[InstanceDocuments | None, list[RowPage]]:
+    def _read_heartbeat_and_pages(self) -> tuple[InstanceDocuments | None, list[RowPage]]:
         """Return the heartbeat, and the pages up to the first that is missing or does not fit."""
         stored = self._store.read(f"{self._folder}/{HEARTBEAT}")
         if not stored.version and not self._store.read(f"{self._folder}/{INDEX}").version:
@@ -144,26 +146,28 @@ class _InstanceReader:
         if instance.heartbeat and instance.heartbeat.pages is None:
             return instance, pages  # any page is from before a downgrade
         while not pages or len(pages) < pages[0].pages:
-            page = parse(RowPage, self._read_data(f"{PAGES}{len(pages)}"))
+            page = parse(RowPage, self._read_document_data(f"{PAGES}{len(pages)}"))
             if page is None or (pages and page.pages != pages[0].pages):
                 break
             pages.append(page)
         return instance, pages
 
-    def _with_documents(self, instance: InstanceDocuments) -> InstanceDocuments:
+    def _with_status_documents(self, instance: InstanceDocuments) -> InstanceDocuments:
         """Add the document of each secret, at one request each."""
-        index = parse(Index, self._read_data(INDEX))
+        index = parse(Index, self._read_document_data(INDEX))
         listed = self._store.names(f"{self._folder}/{SECRETS}")
         names = {name for name in listed if not name.endswith("/")}
         names.update(*index.paths.values() if index else ())
-        secrets = {name: parse(SecretStatus, self._read_data(SECRETS + name)) for name in names}
+        secrets = {
+            name: parse(SecretStatus, self._read_document_data(SECRETS + name)) for name in names
+        }
         return replace(instance, index=index, secrets=secrets)
 
-    def _read_data(self, key: str) -> object:
+    def _read_document_data(self, key: str) -> object:
         return self._store.read(f"{self._folder}/{key}").data
 
 
-def _is_being_written(instance: InstanceDocuments, pages: Sequence[RowPage]) -> bool:
+def _is_listing_partly_written(instance: InstanceDocuments, pages: Sequence[RowPage]) -> bool:
     heartbeat = instance.heartbeat
     if heartbeat is None or heartbeat.pages is None or absent_bridge_verdict(instance):
         return False

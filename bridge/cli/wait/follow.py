@@ -56,7 +56,7 @@ def poll_until_final(
         if _has_new_transient_verdict(verdicts, previous):
             hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
-        if outlasts_rollouts and _is_advancing(verdicts):
+        if outlasts_rollouts and _is_any_rollout_advancing(verdicts):
             deadline = now + timeout
         pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
@@ -64,14 +64,14 @@ def poll_until_final(
             for key, verdict in verdicts.items()
         }
         final = {
-            key: _is_final(verdict, now - since[key, verdict.result], deadline - now)
+            key: _is_verdict_final(verdict, now - since[key, verdict.result], deadline - now)
             for key, verdict in verdicts.items()
         }
-        is_decided = _is_decided(verdicts, final)
+        is_decided = _is_wait_outcome_final(verdicts, final)
         for key, verdict in verdicts.items():
             lasted = now - since[key, verdict.result]
             line = _progress_line(key, verdict, is_final=final[key])
-            if shown.get(key) != line and _should_show(verdict, lasted, is_last=is_decided):
+            if shown.get(key) != line and _should_show_verdict(verdict, lasted, is_last=is_decided):
                 shown[key] = line
                 show(line)
         if is_decided:
@@ -82,7 +82,7 @@ def poll_until_final(
         sleep(min(pause, deadline - now))
 
 
-def _is_advancing(verdicts: Verdicts) -> bool:
+def _is_any_rollout_advancing(verdicts: Verdicts) -> bool:
     return any(verdict.is_advancing for verdict in verdicts.values())
 
 
@@ -95,7 +95,7 @@ def _has_new_transient_verdict(verdicts: Verdicts, previous: Verdicts) -> bool:
     return False
 
 
-def _should_show(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:
+def _should_show_verdict(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:
     """Return whether to show a verdict now, which ``closing_lines`` will not repeat at once."""
     if is_last:
         return not EXIT_CODES[verdict.result]
@@ -105,14 +105,14 @@ def _should_show(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:
 def _progress_line(key: tuple[str, str], verdict: WaitVerdict, *, is_final: bool) -> str:
     if verdict.at_first and not is_final:
         verdict = replace(verdict, message=verdict.at_first)
-    return _line(key, verdict)
+    return _verdict_line(key, verdict)
 
 
-def _line(key: tuple[str, str], verdict: WaitVerdict) -> str:
+def _verdict_line(key: tuple[str, str], verdict: WaitVerdict) -> str:
     return encode.line(": ".join(filter(None, ("/".join(key).strip("/"), verdict.message))))
 
 
-def _is_decided(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bool:
+def _is_wait_outcome_final(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bool:
     if wait_exit_code(verdicts) == Exit.ROLL_FAILED or all(final.values()):
         return True
     # While one secret of the path is held, the others wait in vain for their former value.
@@ -131,24 +131,24 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(subject, goal, verdicts, waited)
-        yield from _step_lines(verdicts)
+        yield from _advice_lines(verdicts)
     else:
         yield _failure_line(subject, verdicts)
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
-        yield from (f"  {_line(key, verdict)}" for key, verdict in unfinished.items())
+        yield from (f"  {_verdict_line(key, verdict)}" for key, verdict in unfinished.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
-        lines = list(_step_lines(unfinished))
-        yield from lines or [f"To do: {_general_step(unfinished)}"]
+        lines = list(_advice_lines(unfinished))
+        yield from lines or [f"To do: {_fallback_advice(unfinished)}"]
 
 
-def _general_step(unfinished: Verdicts) -> str:
+def _fallback_advice(unfinished: Verdicts) -> str:
     """Return the advice for verdicts that have none; only what is under way is worth a wait."""
     if all(verdict.result in _UNDER_WAY for verdict in unfinished.values()):
         return "wait again. If nothing changes, tell the swarm's operators"
     return "tell the swarm's operators, who find the next steps in `vault-bridge status`"
 
 
-def _step_lines(verdicts: Verdicts) -> Iterator[str]:
+def _advice_lines(verdicts: Verdicts) -> Iterator[str]:
     advice = (verdict.steps or (verdict.to_do,) for verdict in verdicts.values() if verdict.to_do)
     for first, *others in dict.fromkeys(advice):
         yield f"To do: {encode.line(first)}"
@@ -157,14 +157,14 @@ def _step_lines(verdicts: Verdicts) -> Iterator[str]:
 
 def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
     if goal.current and not goal.is_request:
-        subject += f", written {_when_written(goal, waited)},"
+        subject += f", written {_describe_write_time(goal, waited)},"
     note = ""
     if goal.until_unused:
         note = f" {_revocation_note(goal, verdicts)}"
     elif goal.current and not goal.is_request:
         note = " Before you revoke a former value, wait with `--until unused`."
     if docker_names := sorted({v.docker_name for v in verdicts.values() if v.docker_name}):
-        note = f" They have it as {_listed(docker_names)}.{note}"
+        note = f" They have it as {_join_with_and(docker_names)}.{note}"
     return f"{subject} has reached all tasks.{note}"
 
 
@@ -180,7 +180,7 @@ def old_write_warning(goal: WaitGoal, waited: float = 0.0) -> str:
     if goal.is_recent:
         return ""
     write = f"The request at {goal.path}" if goal.is_request else goal.awaited_text
-    warning = f"{write} is not recent: it was written {_when_written(goal, waited)}."
+    warning = f"{write} is not recent: it was written {_describe_write_time(goal, waited)}."
     if goal.current not in (None, goal.wanted):
         return warning  # the path has a later write
     # The conclusion may free an older value, so this names the one that is not free.
@@ -215,7 +215,7 @@ def freed_json(verdicts: Verdicts) -> list[dict[str, object]]:
     ]
 
 
-def _freed_names(verdicts: Verdicts) -> list[str]:
+def _revocable_value_names(verdicts: Verdicts) -> list[str]:
     names: list[str] = []
     for verdict in verdicts.values():
         if verdict.freed:
@@ -225,12 +225,12 @@ def _freed_names(verdicts: Verdicts) -> list[str]:
     return list(dict.fromkeys(names))
 
 
-def _listed(names: Sequence[str]) -> str:
+def _join_with_and(names: Sequence[str]) -> str:
     *others, last = map(encode.line, names)
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def _when_written(goal: WaitGoal, waited: float) -> str:
+def _describe_write_time(goal: WaitGoal, waited: float) -> str:
     at = timestamp(parse_seconds(goal.wanted.created))
     return (
         f"at {at}"
@@ -240,13 +240,13 @@ def _when_written(goal: WaitGoal, waited: float) -> str:
 
 
 def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
-    names = _freed_names(verdicts)
+    names = _revocable_value_names(verdicts)
     if not names:
         return (
             "It replaced no version that the bridge manages, so nothing may be revoked."
             " If tasks had a hand-made secret before, that may have had the same value."
         )
-    values = _listed(names)
+    values = _join_with_and(names)
     if goal.is_request or goal.current is None:
         return f"The former credential, {values}, is no longer needed."
     subject = "values are" if names[1:] else "value is"
@@ -258,7 +258,7 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
     return note
 
 
-def _is_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:
+def _is_verdict_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:
     if verdict.ends_in is not None and verdict.ends_in < time_left:
         return False  # such as a window that opens in time
     return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]

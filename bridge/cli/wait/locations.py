@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, mount_of
+from bridge.servers.vault.documents import KvDocumentStore, mount_of
 
 READER_POLICY_HINT = (
     "ask for the policy that `vault-bridge policy --reader` prints for the swarm's operators"
@@ -51,7 +51,7 @@ def instance_folders(
 
 def _instance_names(vault: Vault, mount: str, prefix: str) -> list[str]:
     try:
-        listed = Documents(vault.session, mount).names(f"{prefix}/")
+        listed = KvDocumentStore(vault.session, mount).names(f"{prefix}/")
     except VaultRefused as error:
         message = f"the status at {mount}/{prefix} cannot be listed ({error.message})"
         raise VaultError(message, hint=f"check --status, or {READER_POLICY_HINT}") from None

@@ -34,7 +34,7 @@ from bridge.report.vault_status.documents import (
     Version,
     parse,
 )
-from bridge.report.vault_status.next_read import with_next_read
+from bridge.report.vault_status.next_read import with_time_of_next_vault_read
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,
@@ -44,8 +44,8 @@ from bridge.report.vault_status.verdict import (
     wait_verdicts,
 )
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import Documents, StoredDocument
-from bridge.sources.kv.metadata import read_document
+from bridge.servers.vault.documents import KvDocumentStore, StoredDocument
+from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 
 _SEE_LIST = "check the path: `vault-bridge list` shows those that are mirrored"
@@ -74,12 +74,14 @@ class RotationStatusReader:
         self._vault, self._path, self._required_instances = vault, path, frozenset(instances)
         self._mount, self._path_in_mount, engine = split_mount_and_path(vault, path)
         self._locations = [split_mount_and_path(vault, prefix)[:2] for prefix in prefixes]
-        self._locations = self._locations or self._default_locations(engine)
+        self._locations = self._locations or self._default_status_locations(engine)
         self._indexes: dict[str, tuple[StoredDocument, StoredDocument]] = {}
         self._triggers = TriggerWriter(vault, path, warn)
         self._has_waited = False
         self._started = inf
-        self._is_role = engine != "kv2" and (self._is_named_as_role() or self._is_listed_as_role())
+        self._is_role = engine != "kv2" and (
+            self._path_looks_like_role() or self._status_lists_path_as_role()
+        )
         if engine == "kv1" and not self._is_role:
             raise VaultRefused(
                 Reason.NOT_KV_V2, f"{self._mount}/ is KV version 1: it has no versions"
@@ -99,14 +101,14 @@ class RotationStatusReader:
                     " `lease.rotate_on`, or give the generation as --version"
                 )
             return WaitGoal(self._path, Version(version, ""), None, until_unused)
-        document = self._metadata()
+        document = self._read_kv_metadata()
         wanted = _find_version(document, version or document.current)
         if wanted is None:
             missing = f"no version {version}" if version else "nothing"
             raise VaultRefused(Reason.NO_VERSION, f"Vault has {missing} at {self._path}")
         current = _find_version(document, document.current)
         age = vault_time(self._vault) - parse_seconds(wanted.created)
-        is_request = self._is_rotate_on_path()
+        is_request = self._path_only_requests_rotations()
         return WaitGoal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
 
     def poll(self, goal: WaitGoal) -> Verdicts:
@@ -122,10 +124,11 @@ class RotationStatusReader:
         now = vault_time(self._vault)
         self._started = min(self._started, now)
         statuses = [
-            (name, self._with_trigger_answer(entry)) for name, entry in self._read_instances(now)
+            (name, self._write_trigger_and_check_answer(entry))
+            for name, entry in self._read_instances(now)
         ]
         if not self._is_role:  # last, so that a version written meanwhile is noticed
-            document = self._metadata()
+            document = self._read_kv_metadata()
             readable = KvPath("", self._mount, self._path_in_mount).versions(document, now)
             if goal.wanted not in (Version(entry.version, entry.created) for entry in readable):
                 message = f"v{goal.wanted.version} was deleted in Vault: no further service gets it"
@@ -158,11 +161,13 @@ class RotationStatusReader:
         if trigger and self._triggers.was_written(trigger):
             return verdicts  # they rest on a read that followed the question
         return {
-            secret: with_next_read(verdict, goal, instance, secret, started=self._started)
+            secret: with_time_of_next_vault_read(
+                verdict, goal, instance, secret, started=self._started
+            )
             for secret, verdict in verdicts.items()
         }
 
-    def _with_trigger_answer(
+    def _write_trigger_and_check_answer(
         self, instance: InstanceDocuments | WaitVerdict
     ) -> InstanceDocuments | WaitVerdict:
         """Write an instance's trigger, and record whether its heartbeat answers it."""
@@ -205,7 +210,7 @@ class RotationStatusReader:
     def _read_instance(
         self, mount: str, folder: str, now: float
     ) -> InstanceDocuments | WaitVerdict:
-        store, full_path = self._store(mount), f"{mount}/{folder}"
+        store, full_path = self._documents_in_mount(mount), f"{mount}/{folder}"
         stored_heartbeat = store.read(f"{folder}/{HEARTBEAT}")
         cached = self._indexes.get(full_path)
         if (
@@ -235,45 +240,47 @@ class RotationStatusReader:
             },
         )
 
-    def _is_named_as_role(self) -> bool:
+    def _path_looks_like_role(self) -> bool:
         return self._path.split("/")[-2] in ("creds", "static-creds")
 
-    def _is_listed_as_role(self) -> bool:
+    def _status_lists_path_as_role(self) -> bool:
         """Return whether a status lists the path as a role; the token may not see that engine."""
-        return any(s.source == self._path and s.kind not in _NUMBERED for s in self._statuses())
+        return any(
+            s.source == self._path and s.kind not in _NUMBERED for s in self._read_secret_statuses()
+        )
 
-    def _is_rotate_on_path(self) -> bool:
-        return {status.rotate_on for status in self._statuses()} == {self._path}
+    def _path_only_requests_rotations(self) -> bool:
+        return {status.rotate_on for status in self._read_secret_statuses()} == {self._path}
 
-    def _statuses(self) -> Iterator[SecretStatus]:
+    def _read_secret_statuses(self) -> Iterator[SecretStatus]:
         instances = (
             entry for _, entry in self._read_instances(0.0) if isinstance(entry, InstanceDocuments)
         )
         return (status for entry in instances for status in entry.secrets.values() if status)
 
-    def _default_locations(self, engine: str) -> list[tuple[str, str]]:
+    def _default_status_locations(self, engine: str) -> list[tuple[str, str]]:
         default, usable = StatusSettings(), []
-        may_be_kv = engine == "kv2" or not (engine or self._is_named_as_role())
+        may_be_kv = engine == "kv2" or not (engine or self._path_looks_like_role())
         mounts = [self._mount, default.mount] if may_be_kv else [default.mount]
         for mount in dict.fromkeys(mounts):
             with suppress(*PERMISSION_ERRORS):
-                self._store(mount).names(f"{default.prefix}/")
+                self._documents_in_mount(mount).names(f"{default.prefix}/")
                 usable.append(mount)
         return [(mount, default.prefix) for mount in usable or mounts[:1]]
 
-    def _metadata(self) -> KvDocument:
+    def _read_kv_metadata(self) -> KvDocument:
         try:
-            raw = self._store(self._mount).metadata(self._path_in_mount)
+            raw = self._documents_in_mount(self._mount).metadata(self._path_in_mount)
         except VaultRefused as error:
             if error.reason != Reason.PERMISSION_DENIED:
                 raise
             raise VaultError(
                 f"the token may not see the versions of {self._path}", hint=error.hint
             ) from None
-        return read_document(raw) if raw else KvDocument("", 0, {})
+        return parse_kv_metadata(raw) if raw else KvDocument("", 0, {})
 
-    def _store(self, mount: str) -> Documents:
-        return Documents(self._vault.session, mount)
+    def _documents_in_mount(self, mount: str) -> KvDocumentStore:
+        return KvDocumentStore(self._vault.session, mount)
 
 
 def _find_version(document: KvDocument, number: int) -> Version | None:

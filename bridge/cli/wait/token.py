@@ -84,18 +84,18 @@ class UserTokenRenewer:
             return
         try:
             # Each time anew: somebody else may have renewed the token for longer.
-            token = self._look_up()
+            token = self._look_up_token()
             is_running_out = token["ttl"] < min(token["creation_ttl"] * 2 / 3, _RENEW_BELOW)
             if token["renewable"] and is_running_out:
                 self._api.renew_self(increment=token["creation_ttl"])
-                self._look_up()  # behind a proxy, the answer to a renewal is wrapped
+                self._look_up_token()  # behind a proxy, the answer to a renewal is wrapped
         except (HttpError, NotVault):  # a gateway may block these paths
             if self._expires == inf:
                 self._lookup_due = inf  # without its TTL, a renewal might shorten it
         except (VaultUnreachable, *PARSE_ERRORS):
             pass  # the next poll tries again
 
-    def _look_up(self) -> Json:
+    def _look_up_token(self) -> Json:
         now = boot_clock()
         token: Json = self._api.lookup_self()["data"]
         if token.get("expire_time"):

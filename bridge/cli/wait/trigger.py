@@ -9,7 +9,12 @@ from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
 from bridge.report.vault_status.documents import TriggerEntry
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import CheckAndSetFailed, Documents, StoredDocument, mount_of
+from bridge.servers.vault.documents import (
+    CheckAndSetFailed,
+    KvDocumentStore,
+    StoredDocument,
+    mount_of,
+)
 
 _TRIES = 10
 
@@ -51,9 +56,9 @@ class TriggerWriter:
         try:
             self._written_at[full_path] = self._write(trigger)
         except (VaultRefused, LoginRefused) as error:
-            self._refuse(full_path, error.message)
-        except _NoTrigger as error:
-            self._refuse(full_path, str(error))
+            self._give_up_on_trigger(full_path, error.message)
+        except _UnsafeTriggerPath as error:
+            self._give_up_on_trigger(full_path, str(error))
 
     ask = write_once  # released name
 
@@ -64,7 +69,7 @@ class TriggerWriter:
 
     forget = reset  # released name
 
-    def _refuse(self, full_path: str, why: str) -> None:
+    def _give_up_on_trigger(self, full_path: str, why: str) -> None:
         self._refused.add(full_path)
         self._warn(
             f"The trigger {full_path} was not written: {why}. The answer rests on the bridge's"
@@ -74,7 +79,7 @@ class TriggerWriter:
     def _write(self, trigger: TriggerEntry) -> float:
         """Write the trigger, and return Vault's timestamp of the write."""
         self._check_path(trigger)
-        store = Documents(self._vault.session, trigger.mount)
+        store = KvDocumentStore(self._vault.session, trigger.mount)
         for _ in range(_TRIES):
             current = self._read_current(store, trigger.path)
             with suppress(CheckAndSetFailed):  # by another `wait`
@@ -86,13 +91,13 @@ class TriggerWriter:
         """Refuse a suspicious path: a document names it, and the token may overwrite secrets."""
         mount, engine = mount_of(self._vault.session, f"{trigger.mount}/{trigger.path}")
         if not mount:
-            raise _NoTrigger(
+            raise _UnsafeTriggerPath(
                 f"the token may do nothing in {trigger.mount}/, or that is not a mount"
             )
         if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
-            raise _NoTrigger("it is not a path in a KV v2 mount")
+            raise _UnsafeTriggerPath("it is not a path in a KV v2 mount")
 
-    def _read_current(self, store: Documents, path: str) -> StoredDocument | None:
+    def _read_current(self, store: KvDocumentStore, path: str) -> StoredDocument | None:
         """Return the trigger's current version; None if it is unreadable but named as a trigger."""
         has_trigger_name = path.endswith("trigger")
         try:
@@ -102,11 +107,11 @@ class TriggerWriter:
                 raise
             return None
         if not has_trigger_name and set(current.data or ()) - {"paths"}:
-            raise _NoTrigger("it has other fields than `paths`, so it may be a secret")
+            raise _UnsafeTriggerPath("it has other fields than `paths`, so it may be a secret")
         return current
 
 
-class _NoTrigger(Exception):
+class _UnsafeTriggerPath(Exception):
     """The trigger path in a heartbeat is not safe to write."""
 
 

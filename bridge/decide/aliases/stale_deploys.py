@@ -23,20 +23,20 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains, merge_decisions
+from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.restored_files import (
-    steps_for_restored_file,
+    steps_when_deploys_remove_secret,
     why_service_gets_secret,
 )
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.retired import (
     HandMadeIdsByName,
     RetiredVersionUse,
-    hand_made_by_name,
+    hand_made_secret_ids_by_name,
     is_rolled_back_by_swarm,
-    last_rollout,
-    latest_retired_use,
+    last_rollout_version_and_time,
+    latest_use_of_retired_version,
 )
 from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import SecretTarget
@@ -86,7 +86,7 @@ def plan_stale_deploy_reports(
     is reported as a hold.
     """
     decisions = []
-    hand_made = hand_made_by_name(context.swarm)
+    hand_made = hand_made_secret_ids_by_name(context.swarm)
     for target in targets:
         if target.mirrors:
             for rollout in services.users[target.secret.name]:
@@ -95,10 +95,12 @@ def plan_stale_deploy_reports(
                     _ServiceSecret(rollout.service, target, binding, context, hand_made)
                 )
                 if decision:
-                    decisions.append(decision.for_secret(target.secret.name))
+                    decisions.append(decision.with_wakeups_assigned_to(target.secret.name))
             if notes := tuple(_drop_labels_of_former_users(target, services, context)):
                 decisions.append(
-                    Decision(chains=independent_chains(*notes)).for_secret(target.secret.name)
+                    Decision(chains=each_action_in_own_chain(*notes)).with_wakeups_assigned_to(
+                        target.secret.name
+                    )
                 )
     return merge_decisions(decisions)
 
@@ -123,7 +125,7 @@ def _drop_labels_of_former_users(
 
 def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     context = case.context
-    deploy = _stored_deploy(case)
+    deploy = _recorded_stale_deploy(case)
     new_label = None
 
     # A pending rollback may be about to make a retired version usable again.
@@ -131,31 +133,31 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
         RequestCommand.ROLLBACK, case.target.secret.name
     )
     if not (case.service.torn or rollback_request):
-        deploy, new_label = _latest_deploy(case, deploy)
+        deploy, new_label = _latest_stale_deploy(case, deploy)
     if deploy is None:
         return None
     if new_label is None and _is_superseded_by_deploy(case, deploy):
         notes = _forget_deploy(case.target, case.service, "names the secret")
-        return Decision(chains=independent_chains(*notes))
+        return Decision(chains=each_action_in_own_chain(*notes))
 
     holds = []
-    if _is_release_lost(case, deploy):
+    if _is_release_undone_by_rollback(case, deploy):
         holds.append(
-            case.binding.make_hold(Reason.RELEASE_ROLLED_BACK, _lost_release_message(deploy))
+            case.binding.make_hold(Reason.RELEASE_ROLLED_BACK, _rolled_back_release_message(deploy))
         )
 
     notices = []
     warning_ends = parse_seconds(deploy.at) + WARNING_DURATION
     lasts = context.now < warning_ends or (case.service.stack and not deploy.named)
-    if lasts and not _was_advice_followed(case, deploy):
-        steps = () if deploy.named else steps_for_restored_file(case.binding)
+    if lasts and not _was_stale_deploy_advice_followed(case, deploy):
+        steps = () if deploy.named else steps_when_deploys_remove_secret(case.binding)
         message = _stale_deploy_message(case, deploy)
         waits = _awaits_repair(case, deploy)
         notices.append(
             case.binding.make_hold(Reason.STALE_DEPLOY, message, waits=waits, steps=steps)
         )
     return Decision(
-        chains=independent_chains(new_label),
+        chains=each_action_in_own_chain(new_label),
         holds=tuple(holds),
         notices=tuple(notices),
         wake=(warning_ends,),
@@ -216,7 +218,7 @@ def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iter
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=label)
 
 
-def _was_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
+def _was_stale_deploy_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether the operator seems to have followed the advice about a stale deploy.
 
     After a deploy that named a retired version, the secret must have gained an alias. After a
@@ -228,7 +230,9 @@ def _was_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _find_stale_use(case: _ServiceSecret) -> RetiredVersionUse | None:
-    use = latest_retired_use(case.service, case.target, case.context.swarm, case.hand_made)
+    use = latest_use_of_retired_version(
+        case.service, case.target, case.context.swarm, case.hand_made
+    )
     return use or _deploy_that_dropped_file(case)
 
 
@@ -244,13 +248,13 @@ def _deploy_that_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
     )
 
 
-def _stored_deploy(case: _ServiceSecret) -> StaleDeploy | None:
+def _recorded_stale_deploy(case: _ServiceSecret) -> StaleDeploy | None:
     service_id = case.service.id
     deploys = [v.deploys[service_id] for v in case.target.all_versions if service_id in v.deploys]
     return max(deploys, key=lambda deploy: (deploy.started, deploy.rolled_back), default=None)
 
 
-def _latest_deploy(
+def _latest_stale_deploy(
     case: _ServiceSecret, stored: StaleDeploy | None
 ) -> tuple[StaleDeploy | None, Annotate | None]:
     """Return the latest stale deploy, and the action that records it if it is new."""
@@ -298,18 +302,18 @@ def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: Sta
         return True
     if stored.rolled_back:
         return use.in_spec  # else these are the tasks of the update that was rolled back
-    _, rolled_at = last_rollout(case.service, case.target)
+    _, rolled_at = last_rollout_version_and_time(case.service, case.target)
     noticed = parse_seconds(stored.at)
     # The same name again is news only after a repair, or once the notice has expired.
     return rolled_at >= noticed or case.context.now >= noticed + WARNING_DURATION
 
 
 def _follows_a_rollback(case: _ServiceSecret, stored: StaleDeploy | None) -> bool:
-    _, rolled_at = last_rollout(case.service, case.target)
+    _, rolled_at = last_rollout_version_and_time(case.service, case.target)
     return stored is not None and stored.rolled_back and rolled_at < parse_seconds(stored.at)
 
 
-def _is_release_lost(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
+def _is_release_undone_by_rollback(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     service = case.service
     if deploy.rolled_back:
         return is_rolled_back_by_swarm(service) and service.update_started == deploy.started
@@ -323,12 +327,12 @@ def _record_deploy(case: _ServiceSecret, deploy: StaleDeploy, reason: Reason) ->
     service = case.service
     why = _stale_deploy_message(case, deploy)
     if deploy.rolled_back:
-        why = f"{service.name}: {_lost_release_message(deploy)}"
+        why = f"{service.name}: {_rolled_back_release_message(deploy)}"
     put = {DEPLOY + service.id: deploy.write()}
     return Annotate.for_version(case.target.mirrors[0], reason=reason, why=why, put=put)
 
 
-def _lost_release_message(deploy: StaleDeploy) -> str:
+def _rolled_back_release_message(deploy: StaleDeploy) -> str:
     fault = f"named the retired {deploy.named}" if deploy.named else "lacked the secret"
     return (
         f"Swarm rolled back a deploy that {fault}, so none of that deploy's changes are in effect"

@@ -10,8 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from bridge.decide.context import Context, backoff_hold, backoff_of
-from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains, merge_decisions
+from bridge.decide.context import Context, backoff_of, hold_for_backoff
+from bridge.decide.decision import (
+    EMPTY_DECISION,
+    Decision,
+    each_action_in_own_chain,
+    merge_decisions,
+)
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
@@ -57,10 +62,10 @@ def plan_alias_switches(
         if aliases is None or target.unread:
             continue
         decisions.append(
-            Decision(chains=independent_chains(*_record_existing_aliases(target, context)))
+            Decision(chains=each_action_in_own_chain(*_record_existing_aliases(target, context)))
         )
         decisions.append(
-            Decision(chains=independent_chains(*_turn_adopted_into_alias(target, context)))
+            Decision(chains=each_action_in_own_chain(*_turn_adopted_into_alias(target, context)))
         )
         if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
             rollouts = {
@@ -70,7 +75,7 @@ def plan_alias_switches(
             decisions.append(switch.decide(updated))
         elif hold := _outdated_alias_hold(target, aliases, services, context):
             decisions.append(Decision(holds=(hold,)))
-        decisions.append(Decision(holds=tuple(_interrupted_verification_holds(target, context))))
+        decisions.append(Decision(holds=tuple(_holds_for_interrupted_rollouts(target, context))))
     return merge_decisions(decisions)
 
 
@@ -101,7 +106,7 @@ def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator
             yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
 
 
-def _interrupted_verification_holds(target: SecretTarget, context: Context) -> Iterator[Hold]:
+def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> Iterator[Hold]:
     """Yield a hold if deploys keep interrupting a rollout before it can be verified."""
     newest = target.mirrors[0] if target.mirrors else None
     for (service_id, version_id), trial in context.memory.trials.items():
@@ -126,14 +131,14 @@ def _outdated_alias_hold(
     target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
     """Return the hold of an alias that lacks the newest version, although no switch is due."""
-    if hold := _awaiting_proof_hold(target, aliases, services, context):
+    if hold := _hold_until_version_is_good(target, aliases, services, context):
         return hold
     return (
         None if services.users[target.secret.name] else _quarantined_version_hold(target, aliases)
     )
 
 
-def _awaiting_proof_hold(
+def _hold_until_version_is_good(
     target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
     """Return the hold of an alias that waits only for the newest version to become good."""
@@ -200,7 +205,9 @@ class _AliasSwitch:
         ``updated`` has the ids of the services that are updated in this cycle.
         """
         hold = (
-            self._missing_value_hold() or self._pause_or_window_hold() or self._in_use_hold(updated)
+            self._missing_value_hold()
+            or self._pause_or_window_hold()
+            or self._hold_if_alias_in_use(updated)
         )
         if hold is None:
             aliases = self._aliases
@@ -213,15 +220,17 @@ class _AliasSwitch:
     def _missing_value_hold(self) -> Hold | None:
         target, lacking = self._target, self._aliases.lacking
         if unproven := target.unproven.get(self._version.id):
-            return self._hold(unproven.message, waits=unproven.waits)
+            return self._make_hold(unproven.message, waits=unproven.waits)
         if lacking and target.secret.leased:
-            return self._hold(f"{lacking}; a new credential follows", waits=target.hold is None)
+            return self._make_hold(
+                f"{lacking}; a new credential follows", waits=target.hold is None
+            )
         if lacking:
-            return self._hold(lacking, waits=False)
+            return self._make_hold(lacking, waits=False)
         needs_vault = self._aliases.missing or self._aliases.outdated
         document = self._context.vault.result_for(target.secret.source)
         if needs_vault and isinstance(document, Unreadable):
-            return self._hold(document.message, waits=document.reason == Reason.LOOKING_AGAIN)
+            return self._make_hold(document.message, waits=document.reason == Reason.LOOKING_AGAIN)
         return None
 
     def _pause_or_window_hold(self) -> Hold | None:
@@ -236,7 +245,7 @@ class _AliasSwitch:
         if pause := pause_of(self._swarm.pauses, name):
             return Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
         opening = next_window_opening(context.rollout.windows, context.now)
-        if opening is None or self._aliases.urgent or self._must_leave_held_version():
+        if opening is None or self._aliases.urgent or self._must_replace_alias_version_now():
             return None
         if is_approved_outside_windows(self._version, self._swarm):
             return None
@@ -245,50 +254,56 @@ class _AliasSwitch:
         message = f"its alias is switched at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
 
-    def _must_leave_held_version(self) -> bool:
+    def _must_replace_alias_version_now(self) -> bool:
         held = self._aliases.held
         return held is not None and held.id in self._target.urgent
 
-    def _in_use_hold(self, updated: set[str]) -> Hold | None:
+    def _hold_if_alias_in_use(self, updated: set[str]) -> Hold | None:
         if not self._outdated_alias_ids:
             return None
         if self._swarm.may_miss_references:
-            return self._hold(
+            return self._make_hold(
                 "it waits for another read of the swarm", waits=not self._swarm.has_unparsed_objects
             )
-        hold = self._in_spec_hold() or self._in_previous_spec_hold(updated) or self._in_task_hold()
-        return hold or self._unrecorded_alias_hold()
+        hold = (
+            self._hold_if_spec_names_alias()
+            or self._hold_if_rollback_needs_alias(updated)
+            or self._hold_if_tasks_have_adopted_alias()
+        )
+        return hold or self._hold_until_alias_is_recorded()
 
-    def _unrecorded_alias_hold(self) -> Hold | None:
+    def _hold_until_alias_is_recorded(self) -> Hold | None:
         if any(
             self._outdated_alias_ids & _unrecorded_aliases(v, self._swarm).keys()
             for v in self._target.all_versions
         ):
-            return self._hold("the bridge has yet to label its present version", waits=True)
+            return self._make_hold("the bridge has yet to label its present version", waits=True)
         return None
 
-    def _in_spec_hold(self) -> Hold | None:
+    def _hold_if_spec_names_alias(self) -> Hold | None:
         if users := services_using_aliases(self._aliases.outdated, self._swarm):
             held = [service for service in users if not self._is_rolling(service)]
-            return self._hold(
+            return self._make_hold(
                 f"it is in the spec of {_service_names(held or users)}", waits=not held
             )
         return None
 
-    def _in_previous_spec_hold(self, updated: set[str]) -> Hold | None:
+    def _hold_if_rollback_needs_alias(self, updated: set[str]) -> Hold | None:
         if busy := [
             s
-            for s in self._previous_spec_users()
-            if s.id in updated or self._is_in_foreign_update(s)
+            for s in self._services_with_alias_in_previous_spec()
+            if s.id in updated or self._is_in_unrelated_update(s)
         ]:
-            overdue = [service for service in busy if self._is_overdue(service)]
+            overdue = [service for service in busy if self._has_update_timed_out(service)]
             message = f"Swarm may roll the update of {_service_names(overdue or busy)} back to it"
-            return self._hold(message, waits=not overdue)
-        if self._aliases.urgent or self._must_leave_held_version():
+            return self._make_hold(message, waits=not overdue)
+        if self._aliases.urgent or self._must_replace_alias_version_now():
             return None
-        if failed := list(filter(self._has_failed_release, self._previous_spec_users())):
+        if failed := list(
+            filter(self._has_failed_release, self._services_with_alias_in_previous_spec())
+        ):
             message = f"the rollback of the failed release of {_service_names(failed)} needs it"
-            return self._hold(message, waits=False)
+            return self._make_hold(message, waits=False)
         return None
 
     def _has_failed_release(self, service: Service) -> bool:
@@ -296,7 +311,7 @@ class _AliasSwitch:
             return failed_release_of(rollout) is not None
         return failed_release(service, self._swarm, self._context.now) is not None
 
-    def _in_task_hold(self) -> Hold | None:
+    def _hold_if_tasks_have_adopted_alias(self) -> Hold | None:
         """Return a hold if tasks still have an alias that was adopted from a hand-made secret.
 
         The switch removes that Docker secret, and then nothing would show that those tasks still
@@ -308,10 +323,10 @@ class _AliasSwitch:
             if not tasks or not (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
                 continue
             if any(task.lost for task in tasks):
-                return self._hold("tasks still have the adopted secret", waits=False)
+                return self._make_hold("tasks still have the adopted secret", waits=False)
             # A good version does not wait, since each deploy may start further such tasks.
             if not self._version.is_rollout_complete:
-                return self._hold("tasks still have the adopted secret", waits=True)
+                return self._make_hold("tasks still have the adopted secret", waits=True)
         return None
 
     def _is_rolling(self, service: Service) -> bool:
@@ -321,7 +336,7 @@ class _AliasSwitch:
             return False
         return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
-    def _previous_spec_users(self) -> list[Service]:
+    def _services_with_alias_in_previous_spec(self) -> list[Service]:
         """Return the services that Swarm would roll back to a spec with an outdated alias.
 
         The switch writes a label to each of them, which makes Swarm replace that previous spec.
@@ -333,7 +348,7 @@ class _AliasSwitch:
                 by_id[service.id] = service
         return [service for service in by_id.values() if _is_safe_to_label(service, self._swarm)]
 
-    def _is_in_foreign_update(self, service: Service) -> bool:
+    def _is_in_unrelated_update(self, service: Service) -> bool:
         """Return whether a service is in an update other than the bridge's rollout of this version.
 
         The switch must wait for that update. It overwrites the service's previous spec, and Swarm
@@ -347,9 +362,9 @@ class _AliasSwitch:
         )
         return service.update in UPDATE_IN_PROGRESS and not is_ours
 
-    def _is_overdue(self, service: Service) -> bool:
+    def _has_update_timed_out(self, service: Service) -> bool:
         rollout = self._rollouts.get(service.id)
-        return rollout is not None and rollout.overdue_at <= self._context.now
+        return rollout is not None and rollout.update_overdue_at <= self._context.now
 
     def _recreate_missing_aliases(self) -> Decision:
         """Recreate the aliases that an interrupted switch removed, while the switch is held.
@@ -381,17 +396,19 @@ class _AliasSwitch:
             removes=outdated,
             creates=created,
             relabels=unchanged,
-            previous_of=tuple(service.id for service in self._previous_spec_users() if outdated),
+            previous_of=tuple(
+                service.id for service in self._services_with_alias_in_previous_spec() if outdated
+            ),
             urgent=self._aliases.urgent,
             reason=Reason.ALIAS_SWITCHING,
             why=why,
         )
         hold = Hold(secret=secret.name, reason=Reason.ALIAS_SWITCHING, message=why, waits=True)
         if backoff := backoff_of(action, self._context):
-            hold = backoff_hold(secret.name, "", backoff)
+            hold = hold_for_backoff(secret.name, "", backoff)
         return Decision(chains=((action,),), holds=(hold,))
 
-    def _hold(self, why: str, *, waits: bool) -> Hold:
+    def _make_hold(self, why: str, *, waits: bool) -> Hold:
         secret = self._target.secret
         names = ", ".join(name for _, name in secret.aliases)
         message = f"the alias {names} does not have {self._version.name.short} yet: {why}"
@@ -448,7 +465,7 @@ def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context)
         own = swarm.aliases_of(context.instance, secret.name)
         for alias in own:
             if (alias.file, alias.name) not in secret.aliases:
-                yield _unconfigured_warning(alias)
+                yield _unconfigured_alias_warning(alias)
         for _, name in secret.aliases:
             holder = swarm.secret_by_lower_name.get(name.lower())
             ours = {alias.id for alias in own} | {version.id for version in target.all_versions}
@@ -457,10 +474,12 @@ def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context)
                 yield _name_taken_warning(secret.name, holder, context)
 
 
-def _unconfigured_warning(alias: Alias) -> Hold:
+def _unconfigured_alias_warning(alias: Alias) -> Hold:
     message = f"{alias.name} is no longer configured as an alias, and keeps its version in use"
     remove = Shell(("docker", "secret", "rm", alias.name))
-    return _warning(alias.secret, message, (Step("remove it", remove, when="no stack names it"),))
+    return _unmanaged_alias_warning(
+        alias.secret, message, (Step("remove it", remove, when="no stack names it"),)
+    )
 
 
 def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> Hold:
@@ -470,10 +489,10 @@ def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> 
     steps = USUAL_STEPS[Reason.ALIAS_UNMANAGED]
     if context.swarm.may_be_adopted(holder.id, context.instance):
         steps = (*adoption_steps(holder), *steps)
-    return _warning(secret, message, steps)
+    return _unmanaged_alias_warning(secret, message, steps)
 
 
-def _warning(secret: str, message: str, steps: Steps) -> Hold:
+def _unmanaged_alias_warning(secret: str, message: str, steps: Steps) -> Hold:
     return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.status.refusals import refusal_blocking_next_version
+from bridge.decide.status.refusals import refused_write_blocking_next_version
 from bridge.decide.versions.prune import why_still_needed
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.cycle.actions import Annotate, RollService
@@ -49,10 +49,10 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
         name: The secret; empty for all. The rollouts of other secrets are not awaited (I8).
     """
     if request is not None:
-        return _pending_item(f"the bridge to carry out `{request.do}`")
+        return _pending_work_from_text(f"the bridge to carry out `{request.do}`")
     if not name:
         is_busy = plan.moving or any(_secrets_about_to_roll(plan))
-        return _pending_item("services to finish") if is_busy else None
+        return _pending_work_from_text("services to finish") if is_busy else None
 
     services = [s for c in plan.conditions if c.name == name for s in c.services]
     rolling = [service.name for service in services if service.state == State.ROLLING]
@@ -60,12 +60,12 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
         return PendingWork(f"services: {', '.join(rolling)}", frozenset(rolling))
 
     is_running = any(_update_affects_secret(name, service, plan) for service in services)
-    if is_running or name in secrets_with_pending_step(plan):
-        return _pending_item("services to finish")
+    if is_running or name in secrets_awaiting_update_or_quarantine(plan):
+        return _pending_work_from_text("services to finish")
     return None
 
 
-def secrets_with_pending_step(plan: Plan) -> frozenset[str]:
+def secrets_awaiting_update_or_quarantine(plan: Plan) -> frozenset[str]:
     """Return the secrets for which a quarantine or a service update is planned or queued.
 
     The status of such a secret may show only a failure, although a rollback is about to follow. So
@@ -114,7 +114,7 @@ def why_request_waits(
     if request.do not in _COMMANDS_NEEDING_VAULT:
         return ""
     # Refusals and Vault errors hold up only the commands that need Vault.
-    if refusal := refusal_blocking_next_version(name, swarm):
+    if refusal := refused_write_blocking_next_version(name, swarm):
         return refusal.text
     unreadable = vault_errors.get(name) or vault_errors.get(ALL_SECRETS)
     if unreadable:
@@ -134,7 +134,7 @@ def why_next_credential_waits(name: str, swarm: SwarmView, plan: Plan) -> str:
     return next((hold.message for hold in holds if not hold.service), "")
 
 
-def _pending_item(text: str) -> PendingWork:
+def _pending_work_from_text(text: str) -> PendingWork:
     return PendingWork(text, frozenset({text}))
 
 
@@ -157,11 +157,15 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
         versions: The mirrored versions of a secret, newest first.
     """
     leases = [(version, version.leased) for version in versions if version.leased]
-    settled = _newest_good_or_idle(
+    settled = _newest_good_or_idle_credential(
         (version for version, lease in leases if not lease.is_retiring_or_invalid), swarm
     )
     if settled is None:
-        return _pending_item("all services to stay up on the new credential") if leases else None
+        return (
+            _pending_work_from_text("all services to stay up on the new credential")
+            if leases
+            else None
+        )
     # After a rollback, a newer one is not awaited: it may stay valid for `resume`, and the operator
     # must hear at once that the older one is kept (``still_valid_former_generations``).
     alive = [v for v, lease in leases if not lease.ended and v.order < settled.order]
@@ -169,7 +173,7 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
         return None
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
     refusal = swarm.refusals.get(settled.secret)
-    revocation = _pending_item(f"the revocation of the former credential ({numbers})")
+    revocation = _pending_work_from_text(f"the revocation of the former credential ({numbers})")
     return revocation.with_delay_reason(refusal.message if refusal else "")
 
 
@@ -182,7 +186,9 @@ def still_valid_former_generations(condition: Condition) -> list[int]:
     return [lease.version for lease in condition.leases if lease.version < newest]
 
 
-def _newest_good_or_idle(valid: Iterable[SecretVersion], swarm: SwarmView) -> SecretVersion | None:
+def _newest_good_or_idle_credential(
+    valid: Iterable[SecretVersion], swarm: SwarmView
+) -> SecretVersion | None:
     """Return the newest credential that is good, or whose services are all scaled to 0.
 
     The result is None while a newer credential may still become good.
@@ -207,8 +213,8 @@ def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
     """
     newest_lease = versions[0].leased if versions else None
     if newest_lease and newest_lease.is_retiring_or_invalid:
-        return _pending_item("the next credential")
-    return _pending_item("the next credential, if one is due")
+        return _pending_work_from_text("the next credential")
+    return _pending_work_from_text("the next credential, if one is due")
 
 
 # Former names, which are released.

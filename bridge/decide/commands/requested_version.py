@@ -14,9 +14,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.due import unanswered_rotation_request
-from bridge.decide.versions.approvals import approval_for, approval_of_next_generation
+from bridge.decide.versions.approvals import (
+    approval_of_next_generation,
+    approval_of_waiting_version,
+)
 from bridge.decide.versions.damaged import damage_awaiting_approval
-from bridge.decide.versions.late_writes import rollback_excluding_write
+from bridge.decide.versions.late_writes import rollback_requested_after_write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import NEXT_GENERATION, Approval, RequestCommand
@@ -31,7 +34,7 @@ def rotation_path_of(secret: DesiredSecret) -> Source | None:
     return secret.lease.rotate_on if secret.leased else secret.source
 
 
-def with_unpolled_deletions(
+def with_latest_vault_deletions(
     versions: Sequence[SecretVersion], document: KvDocument | None, now: float
 ) -> list[SecretVersion]:
     """Return the versions, marked as deleted or destroyed according to Vault's latest metadata.
@@ -51,7 +54,7 @@ def with_unpolled_deletions(
 
 
 @dataclass(frozen=True, slots=True)
-class NotApproved:
+class ApprovalRefusal:
     """The reason why a secret's newest version cannot be approved, and what to do."""
 
     message: str
@@ -78,18 +81,18 @@ class ApprovalRequest:
         secret: DesiredSecret | None,
         versions: Sequence[SecretVersion],
         document: KvDocument | None,
-    ) -> Approval | NotApproved | None:
+    ) -> Approval | ApprovalRefusal | None:
         """Return the approval, bound to the newest version that was written before the request.
 
-        The result is ``NotApproved`` if that version cannot be approved, or if a newer version has
-        followed the request. It is None if no version waits for an approval.
+        The result is ``ApprovalRefusal`` if that version cannot be approved, or if a newer version
+        has followed the request. It is None if no version waits for an approval.
         """
-        approval: Approval | NotApproved | None
+        approval: Approval | ApprovalRefusal | None
         damaged = damage_awaiting_approval(secret.name, self.swarm) if secret else None
         if secret and damaged and document is None:
             approval = self._approve_unmirrored_version(secret, versions, damaged.identity)
         elif secret is None or document is None:
-            approval = approval_for(self.terms, versions, self.swarm)
+            approval = approval_of_waiting_version(self.terms, versions, self.swarm)
         elif secret.leased:
             approval = self._approve_generation(secret, versions, document)
         else:
@@ -97,33 +100,35 @@ class ApprovalRequest:
         if isinstance(approval, Approval) and self._is_newer_than_request(approval, versions):
             name = secret.name if secret else versions[0].secret
             message = f"version {approval.version} of {name} is newer than this request"
-            return NotApproved(message, "repeat the request if you mean that version")
+            return ApprovalRefusal(message, "repeat the request if you mean that version")
         return approval
 
     def _approve_current_version(
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
-    ) -> Approval | NotApproved | None:
+    ) -> Approval | ApprovalRefusal | None:
         _, current = secret.source.current(document, self.swarm.as_of)
         if not isinstance(current, Identity):
-            return NotApproved(f"{secret.source} has no current version", "write one first")
+            return ApprovalRefusal(f"{secret.source} has no current version", "write one first")
         if any(version.identity == current for version in versions):
-            approval = approval_for(self.terms, versions, self.swarm)
+            approval = approval_of_waiting_version(self.terms, versions, self.swarm)
             return approval if approval and approval.covers(current) else None
         return self._approve_unmirrored_version(secret, versions, current)
 
     def _approve_unmirrored_version(
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], current: Identity
-    ) -> Approval | NotApproved | None:
+    ) -> Approval | ApprovalRefusal | None:
         terms = self.terms
         verdict = self.swarm.verdicts.get(secret.name)
         if verdict and verdict.identity == current and verdict.shape == secret.content.shape:
             message = f"version {current.version} of {secret.source}: {verdict.message}"
             if verdict.reason != Reason.CONTENT_DAMAGED:
-                return NotApproved(message, "write a corrected value first")
+                return ApprovalRefusal(message, "write a corrected value first")
             if damage_awaiting_approval(secret.name, self.swarm) and not self.has_no_options:
-                return NotApproved(message, "correct it, or first approve it without any option")
+                return ApprovalRefusal(
+                    message, "correct it, or first approve it without any option"
+                )
             terms = replace(terms, damaged=True)
-        if rollback_excluding_write(current, versions, self.swarm.wishes.get(secret.name)):
+        if rollback_requested_after_write(current, versions, self.swarm.wishes.get(secret.name)):
             return None
         return replace(terms, version=current.version, created=current.created)
 
@@ -135,7 +140,7 @@ class ApprovalRequest:
             rotation = unanswered_rotation_request(path, document, versions[0])
             if rotation and not self.is_after_request(rotation.created):
                 return approval_of_next_generation(self.terms, versions)
-        return approval_for(self.terms, versions, self.swarm)
+        return approval_of_waiting_version(self.terms, versions, self.swarm)
 
     def _is_newer_than_request(self, approval: Approval, versions: Sequence[SecretVersion]) -> bool:
         if approval.created == NEXT_GENERATION:

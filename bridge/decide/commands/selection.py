@@ -31,18 +31,18 @@ class SecretSelection:
         """Whether every name is an entry of the configuration, so no tree needs to be listed."""
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
-    def unreported_names(self, plan: Plan) -> list[str]:
+    def names_without_status(self, plan: Plan) -> list[str]:
         """Return the selected names for which a plan has no status, nor an error of their tree."""
         reported = {condition.name for condition in plan.conditions}
         return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
 
     def unknown_names(self, plan: Plan, world: World) -> list[str]:
         """Return the names that match neither a secret nor a path in a tree."""
-        names = self.unreported_names(plan)
+        names = self.names_without_status(plan)
         if not names:
             return []
         expanded_trees = expand_trees(self.desired, world, ())
-        return [name for name in names if not expanded_trees.has(name)]
+        return [name for name in names if not expanded_trees.has_path_for_name(name)]
 
     def filter_plan(self, plan: Plan, now: float) -> Plan:
         """Return the part of a plan that concerns the selected secrets, or the whole instance."""
@@ -82,7 +82,9 @@ class SecretSelection:
         if not leads or plan.finished:
             return True
         is_revoking = plan.rolling and not plan.moving
-        return not (plan.chains or is_revoking or _updates_services(plan, plan.conditions))
+        return not (
+            plan.chains or is_revoking or _has_pending_service_updates(plan, plan.conditions)
+        )
 
     def _trees_of(self, name: str) -> Iterator[str]:
         return (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
@@ -90,10 +92,10 @@ class SecretSelection:
 
 def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> bool:
     is_rolling = any(condition.state == State.ROLLING for condition in conditions)
-    return is_rolling or _updates_services(plan, conditions)
+    return is_rolling or _has_pending_service_updates(plan, conditions)
 
 
-def _updates_services(plan: Plan, conditions: Collection[Condition]) -> bool:
+def _has_pending_service_updates(plan: Plan, conditions: Collection[Condition]) -> bool:
     """Return whether a rollout is due, running or baking for any secret in ``conditions``."""
     if any(service.is_rolling for condition in conditions for service in condition.services):
         return True

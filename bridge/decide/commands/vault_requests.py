@@ -68,7 +68,7 @@ class VaultRequest:
         return f"{self.command} {','.join((self.secret, *self.other_secrets))}".rstrip()
 
 
-def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
+def unanswered_request_numbers(log: RequestLog, document: KvDocument) -> list[int]:
     """Return the KV version numbers of the requests in Vault that await an answer, oldest first.
 
     Operators write each request as a new version of one KV path.
@@ -87,12 +87,12 @@ def unanswered_versions(log: RequestLog, document: KvDocument) -> list[int]:
     ]
 
 
-def dropped_versions(log: RequestLog, document: KvDocument) -> range:
+def request_numbers_dropped_by_vault(log: RequestLog, document: KvDocument) -> range:
     """Return the KV version numbers of the requests that Vault dropped before they were read.
 
     Each request is a version of one KV path, and Vault keeps only ``max_versions`` of those.
     """
-    numbers = unanswered_versions(log, document)
+    numbers = unanswered_request_numbers(log, document)
     if not numbers or numbers[0] != min(document.versions):
         return range(0)
     if log.answers and log.path_created == document.path_created:
@@ -113,13 +113,13 @@ def parse_request(fields: Mapping[str, object], secrets: Collection[str]) -> Vau
     if not isinstance(command, str) or command not in FIELDS_BY_COMMAND:
         raise BadRequest(
             "`command` must be one of "
-            f"{', '.join(FIELDS_BY_COMMAND)}{_suggestion(command, FIELDS_BY_COMMAND)}"
+            f"{', '.join(FIELDS_BY_COMMAND)}{_typo_suggestion(command, FIELDS_BY_COMMAND)}"
         )
     allowed_fields = FIELDS_BY_COMMAND[command]
     if unknown := sorted(fields.keys() - set(allowed_fields)):
         message = f"`{command}` has only the fields {', '.join(allowed_fields)}"
         raise BadRequest(
-            f"{message}{_suggestion(unknown[0], allowed_fields)}. {_LEAKED_VALUE_ADVICE}"
+            f"{message}{_typo_suggestion(unknown[0], allowed_fields)}. {_LEAKED_VALUE_ADVICE}"
         )
     reason = fields.get("reason", "")
     if not isinstance(reason, str):
@@ -153,7 +153,7 @@ def _parse_secret_name(name: object, secrets: Collection[str]) -> str:
     if name == "":  # an unset shell variable must not widen a request to all secrets
         raise BadRequest("`secret` is empty", hint="name one, or leave the field out for all")
     if not isinstance(name, str) or name not in secrets:
-        message = f"`secret` must be the name of a secret{_suggestion(name, secrets)}"
+        message = f"`secret` must be the name of a secret{_typo_suggestion(name, secrets)}"
         raise BadRequest(f"{message}, as `vault-bridge list` shows it. {_LEAKED_VALUE_ADVICE}")
     return name
 
@@ -174,7 +174,7 @@ def _parse_flag(fields: Mapping[str, object], key: str) -> bool:
     return text == "true"
 
 
-def _suggestion(written: object, names: Collection[str]) -> str:
+def _typo_suggestion(written: object, names: Collection[str]) -> str:
     similar = closest_name(written[:_LONGEST_NAME], names) if isinstance(written, str) else ""
     return f" (did you mean {similar}?)" if similar else ""
 
@@ -233,7 +233,7 @@ def _commands_undone_by(
 
 
 # Former names, which are released.
-unanswered = unanswered_versions
-dropped = dropped_versions
+unanswered = unanswered_request_numbers
+dropped = request_numbers_dropped_by_vault
 understand = parse_request
 require_not_overtaken = require_no_later_command

@@ -20,8 +20,8 @@ from __future__ import annotations
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import GenerationStage, generation_of
 from bridge.decide.credentials.usable import may_update_explain_failure
-from bridge.decide.versions.failing import crashes_after_rollout_or_deploy
-from bridge.decide.versions.use import has_failures_delaying_success, recent_failures_on
+from bridge.decide.versions.failing import is_crashing_after_rollout_or_deploy
+from bridge.decide.versions.use import has_repeated_task_failures, recent_failures_on
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import Service, Task
@@ -31,7 +31,7 @@ MAX_REISSUES_FOR_CRASHES = 3
 """The most generations in a row that are issued because tasks crash on a good one."""
 
 
-def services_failing_on_good_lease(version: SecretVersion, context: Context) -> list[Service]:
+def services_crashing_on_good_credential(version: SecretVersion, context: Context) -> list[Service]:
     """Return the services whose tasks crash on a leased credential that is already good.
 
     A service is left out if its own update, or another credential that it has lost, may be the
@@ -48,9 +48,9 @@ def services_failing_on_good_lease(version: SecretVersion, context: Context) -> 
             continue
         if may_update_explain_failure(service, context):
             continue  # the verdict on that update comes first
-        if _awaits_replacement(service, context):
+        if _awaits_replacement_of_lost_credential(service, context):
             continue  # that explains the crashes, and a needless successor would restart others
-        if crashes_after_rollout_or_deploy(service, version, swarm, now):
+        if is_crashing_after_rollout_or_deploy(service, version, swarm, now):
             crashing.append(service)
     return crashing
 
@@ -69,7 +69,7 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
     return not kind_unknown_until(service, swarm, is_leaving=True)
 
 
-def _awaits_replacement(service: Service, context: Context) -> bool:
+def _awaits_replacement_of_lost_credential(service: Service, context: Context) -> bool:
     """Return whether a service has a lost credential whose replacement may still work.
 
     The replacement may work unless the newest version of that secret is quarantined. A lease counts
@@ -96,7 +96,7 @@ def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> st
 
     The result is also None after ``MAX_REISSUES_FOR_CRASHES`` new credentials have not helped.
     """
-    services = services_failing_on_good_lease(version, context)
+    services = services_crashing_on_good_credential(version, context)
     if not services or consecutive_crash_reissues(version, context) > MAX_REISSUES_FOR_CRASHES:
         return None
     return f"tasks of {services[0].name} crash on {version.docker_name}, which may no longer work"
@@ -109,7 +109,7 @@ def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
     result for `db_v4` is 2. It is 0 if no service crashes on the version. The next generation
     stores the result as ``Leased.crashes``.
     """
-    services = services_failing_on_good_lease(version, context)
+    services = services_crashing_on_good_credential(version, context)
     if not services:
         return 0
     histories = map(context.swarm.history_of, services)
@@ -128,11 +128,11 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
         return False
     swarm = context.swarm
     for version in swarm.versions_of(context.instance, failed.secret):
-        if has_failures_delaying_success(version, swarm, context.now):
+        if has_repeated_task_failures(version, swarm, context.now):
             return True  # also while the rollback to it is open
         services = swarm.services_by_secret.get(version.id, ())
         if any(
-            crashes_after_rollout_or_deploy(service, version, swarm, context.now)
+            is_crashing_after_rollout_or_deploy(service, version, swarm, context.now)
             for service in services
         ):
             return True
@@ -140,7 +140,7 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
 
 
 # Former names, which are released.
-crashing_services = services_failing_on_good_lease
+crashing_services = services_crashing_on_good_credential
 why_suspected = why_crashes_call_for_reissue
 crashes_in_a_row = consecutive_crash_reissues
 crashes_go_on = crashes_persist_after_reissue

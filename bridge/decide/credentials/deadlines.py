@@ -91,10 +91,10 @@ def credential_deadlines(
     """
     if not generations:
         return []
-    prospects = _ReplacementOutlook(generations, decided, context)
+    prospects = _ReplacementForecast(generations, decided, context)
     deadlines = []
     for generation in (g for of_secret in generations.values() for g in of_secret):
-        for service in _services_holding(generation.mirror, context):
+        for service in _services_with_credential(generation.mirror, context):
             lifetime = lifetime_of(generation, context)
             is_leaving = prospects.is_being_replaced(generation.mirror, service)
             obstacle = None if is_leaving else prospects.obstacle(generation, lifetime, service)
@@ -109,7 +109,7 @@ def credential_deadlines(
     return deadlines
 
 
-def _services_holding(version: SecretVersion, context: Context) -> Iterator[Service | None]:
+def _services_with_credential(version: SecretVersion, context: Context) -> Iterator[Service | None]:
     """Yield each service whose spec or tasks have this version's credential.
 
     If no service has it but an alias does, yield a single None.
@@ -132,7 +132,7 @@ def _services_holding(version: SecretVersion, context: Context) -> Iterator[Serv
         yield None
 
 
-class _ReplacementOutlook:
+class _ReplacementForecast:
     """Predicts whether each credential will be replaced, from this cycle's actions and holds."""
 
     def __init__(
@@ -201,10 +201,10 @@ class _ReplacementOutlook:
             return OBSTACLE_ENTRY_REMOVED
         # Obstacles to issuing a successor come first: they are the cause of the service's hold.
         obstacle = (
-            _obstacle_in_vault(generation, lifetime, self._context)
+            _replacement_obstacle_in_vault(generation, lifetime, self._context)
             or self._held.get((name, ""))
             or self._held.get((name, holder))
-            or self._foreseeable_obstacle(name)
+            or self._obstacle_to_next_replacement(name)
         )
         if obstacle:
             return obstacle
@@ -223,7 +223,7 @@ class _ReplacementOutlook:
             return version.secret
         return self._new_names.get((service.id, version.id), version.secret)
 
-    def _foreseeable_obstacle(self, name: str) -> ReplacementObstacle | None:
+    def _obstacle_to_next_replacement(self, name: str) -> ReplacementObstacle | None:
         """Return what will block the next replacement of a secret's credential; None if nothing.
 
         An operator may have paused the secret, the bridge may have lost its stored state, the
@@ -232,7 +232,7 @@ class _ReplacementOutlook:
         swarm = self._context.swarm
         if pause := pause_of(swarm.pauses, name):
             return ReplacementObstacle(pause.text, Reason.PAUSED)
-        if self._context.has_lost_state:
+        if self._context.is_state_config_lost:
             return ReplacementObstacle(STATE_LOST_MESSAGE, Reason.STATE_LOST)
         if swarm.audit and swarm.audit.holds:
             return ReplacementObstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
@@ -293,7 +293,7 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
     return names
 
 
-def _obstacle_in_vault(
+def _replacement_obstacle_in_vault(
     generation: Generation, lifetime: Lifetime, context: Context
 ) -> ReplacementObstacle | None:
     """Return the problem in Vault that lets a credential expire; None without one.

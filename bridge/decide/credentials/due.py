@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from bridge.decide.context import Context
 from bridge.decide.credentials.certificate_chains import has_outdated_ca_chain
 from bridge.decide.credentials.crashes import why_crashes_call_for_reissue
-from bridge.decide.credentials.orphaned_users import awaits_role_correction
+from bridge.decide.credentials.orphaned_users import is_revocation_awaiting_role_fix
 from bridge.decide.credentials.stage import Generation, forced_rotation_time, generation_of
 from bridge.decide.credentials.usable import is_rolled_back_by_operator, usable_generations
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
@@ -66,7 +66,7 @@ class RotationSchedule:
 
     has_come = is_due  # released name
 
-    def window_hold_until(self, windows: Sequence[Window], now: float) -> float | None:
+    def delayed_by_windows_until(self, windows: Sequence[Window], now: float) -> float | None:
         """Return until when ``rollout.windows`` delays the next generation; None if it does not.
 
         The delay ends when the next window opens. It ends earlier if the credential in use is about
@@ -77,7 +77,7 @@ class RotationSchedule:
             return opening
         return min(opening, max(self.forced_at, now))
 
-    after_window = window_hold_until  # released name
+    after_window = delayed_by_windows_until  # released name
 
 
 def rotation_schedule_of(
@@ -101,14 +101,14 @@ def rotation_schedule_of(
             forced_at = (
                 context.now
                 if aliases.urgent
-                else _schedule_by_rules(target, generations, context).forced_at
+                else _schedule_ignoring_aliases(target, generations, context).forced_at
             )
             why = f"its alias can only be made from a new credential: {aliases.lacking}"
             return RotationSchedule(at=context.now, open=False, forced_at=forced_at, why=why)
-    return _schedule_by_rules(target, generations, context)
+    return _schedule_ignoring_aliases(target, generations, context)
 
 
-def _schedule_by_rules(
+def _schedule_ignoring_aliases(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> RotationSchedule:
     rules = target.secret.lease
@@ -181,12 +181,14 @@ def unanswered_rotation_request(
         return None
     kv_version = document.versions[document.current]
     answered = newest.requested is not None and newest.requested.created == kv_version.created
-    if answered or parse_nanoseconds(kv_version.created) / 1e9 <= _requests_count_from(newest):
+    if answered or parse_nanoseconds(
+        kv_version.created
+    ) / 1e9 <= _time_after_which_requests_are_new(newest):
         return None
     return RotationRequest(str(path), document.current, kv_version.created, kv_version.created_by)
 
 
-def _requests_count_from(version: SecretVersion) -> float:
+def _time_after_which_requests_are_new(version: SecretVersion) -> float:
     """Return the time after which a write to ``rotate_on`` requests a successor to this version.
 
     That is normally the time at which Vault made the credential, on Vault's clock. But a static
@@ -222,7 +224,11 @@ def _former_versions_to_wait_for(
     if awaited and (
         newest.is_rollout_complete or is_stalled_by_crashes(newest, (), swarm, context.now)
     ):
-        return [version for version in awaited if version.id not in swarm.ids_awaiting_a_node]
+        return [
+            version
+            for version in awaited
+            if version.id not in swarm.secret_ids_of_unschedulable_services
+        ]
     return awaited
 
 
@@ -243,7 +249,9 @@ def _is_rotation_unfinished(
 ) -> bool:
     """Return whether the rotation to the newest generation is unfinished."""
     swarm, newest = context.swarm, usable[0].mirror
-    former = [g.mirror for g in usable[1:] if not awaits_role_correction(g.mirror, context)]
+    former = [
+        g.mirror for g in usable[1:] if not is_revocation_awaiting_role_fix(g.mirror, context)
+    ]
     has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:

@@ -25,7 +25,7 @@ from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors
 from bridge.model.versions.documents import Unreadable
@@ -53,7 +53,7 @@ def plan_expiry_alarms(
     alarmed = {hold.secret for hold in decided.holds if hold.reason in _ALARM_REASONS}
     rules = {secret.name: secret.lease for secret in context.desired.secrets}
     decisions = []
-    alike_groups = grouped(
+    alike_groups = group_by_key(
         ((d.generation.mirror.id, d.obstacle, d.is_being_replaced), d) for d in deadlines
     )
     for alike in alike_groups.values():
@@ -61,13 +61,13 @@ def plan_expiry_alarms(
         alarm_at = _alarm_time(alike[0], rules.get(name, LeaseRules()), context.rollout.timeout)
         # The secret as a whole may have an alarm already.
         if alarm_at <= context.now and name not in alarmed:
-            decisions.append(Decision(holds=tuple(_alarm_holds(alike, context))))
+            decisions.append(Decision(holds=tuple(_expiry_alarm_holds(alike, context))))
         times = [alarm_at]
         expires_at = alike[0].lifetime.expires_at
         if expires_at and (alike[0].obstacle or alarm_at <= context.now):
             times += (expires_at - _HOUR, expires_at)  # the text changes
         wake = tuple(at for at in times if context.now < at < _NO_ALARM)
-        decisions.append(Decision(wake=wake).for_secret(name))
+        decisions.append(Decision(wake=wake).with_wakeups_assigned_to(name))
     return merge_decisions(decisions)
 
 
@@ -105,7 +105,7 @@ def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: f
     return max(time_for_rollouts, rules.rotate_before * lifetime.length / 2)
 
 
-def _alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -> Iterator[Hold]:
+def _expiry_alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -> Iterator[Hold]:
     """Yield an expiry alarm for each service or alias that has one and the same credential.
 
     ``alike`` has a deadline for each of them. Every alarm's message names them all.
@@ -222,7 +222,9 @@ def has_lost_credential(deadlines: Iterable[CredentialDeadline]) -> bool:
     return any(deadline.service and deadline.lifetime.is_invalid for deadline in deadlines)
 
 
-def first_expiry(deadlines: Iterable[CredentialDeadline], context: Context) -> float | None:
+def earliest_credential_expiry(
+    deadlines: Iterable[CredentialDeadline], context: Context
+) -> float | None:
     """Return the earliest known expiry of the credentials that are not being replaced, or None."""
     times = []
     for deadline in deadlines:
@@ -270,7 +272,9 @@ def alarm_finding(
         alarm = replace(alarm, reason=Reason.LEASE_VANISHED)
     if alarm.cause not in VAULT_UNAVAILABLE:
         return alarm.as_finding(Rank.EXPIRES, State.HELD)
-    is_guess = first_expiry(deadlines, context) is None and not has_lost_credential(deadlines)
+    is_guess = earliest_credential_expiry(deadlines, context) is None and not has_lost_credential(
+        deadlines
+    )
     rank = Rank.MAY_EXPIRE if is_guess and is_only_outage else Rank.EXPIRES_IN_OUTAGE
     return alarm.as_finding(rank, State.HELD)
 

@@ -13,15 +13,18 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule, rotation_schedule_of
-from bridge.decide.credentials.lifetimes import ids_expired_without_lookup
-from bridge.decide.credentials.losses import losses_forgotten_at, repeated_losses_notice
+from bridge.decide.credentials.lifetimes import generation_ids_presumed_expired
+from bridge.decide.credentials.losses import (
+    notice_of_repeated_credential_loss,
+    times_to_forget_lost_credentials,
+)
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.replacing import (
-    with_issue_or_hold,
+    with_lost_credentials_replaced_together,
+    with_new_credential_or_hold,
     with_rotations_batched,
-    with_shared_retries,
 )
-from bridge.decide.credentials.split import split_credential_holds
+from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
@@ -117,15 +120,19 @@ def with_credentials_to_issue(
             )
         elif target.secret.leased:
             result = with_usable_generation(target, current)
-            result = with_issue_or_hold(result, for_scheduling[target.secret.name], context)
+            result = with_new_credential_or_hold(
+                result, for_scheduling[target.secret.name], context
+            )
         former = _former_source_generations(target, generations)
         if former:
             result = with_former_role_generations(result, former)
-        if lapsed := ids_expired_without_lookup(generations.get(target.secret.name, ()), context):
+        if lapsed := generation_ids_presumed_expired(
+            generations.get(target.secret.name, ()), context
+        ):
             result = replace(result, presumed_expired_ids=lapsed)
-        urgent = _urgent_reasons([*current, *former], context)
+        urgent = _reasons_to_replace_urgently([*current, *former], context)
         results.append(replace(result, urgent=urgent) if urgent else result)
-    results = with_shared_retries(results, for_scheduling, context)
+    results = with_lost_credentials_replaced_together(results, for_scheduling, context)
     return with_rotations_batched(results, for_scheduling, context)
 
 
@@ -187,18 +194,18 @@ def plan_lease_actions(
         of_leases, conditions[name] = plan_renewals_and_revocations(
             target, of_secret, due, context, frozen=frozen
         )
-        of_leases += Decision(wake=losses_forgotten_at(of_secret, context))
+        of_leases += Decision(wake=times_to_forget_lost_credentials(of_secret, context))
         of_leases += Decision(wake=_forced_rotation_times(of_secret, context))
-        decisions.append(of_leases.for_secret(name))
-        if notice := repeated_losses_notice(of_secret, context):
+        decisions.append(of_leases.with_wakeups_assigned_to(name))
+        if notice := notice_of_repeated_credential_loss(of_secret, context):
             decisions.append(Decision(notices=(notice,)))
-    decision = _one_ended_mark_per_credential(merge_decisions(decisions), context.swarm)
+    decision = _without_duplicate_ended_labels(merge_decisions(decisions), context.swarm)
     opening = next_window_opening(context.rollout.windows, context.now)
     decision += Decision(
         holds=(
             *_unreadable_rotate_on_holds(context),
             *_refused_revocation_holds(decision, context),
-            *split_credential_holds(context.desired),
+            *holds_for_fields_split_across_secrets(context.desired),
         ),
         wake=() if opening is None else (opening,),
     )
@@ -217,18 +224,20 @@ def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> Leas
         for action in chain:
             if isinstance(action, RollService):
                 target_ids.update(swap.to_id for swap in action.swaps)
-    chains = tuple(c for c in credentials.decision.chains if not _retires_any(c, target_ids))
+    chains = tuple(
+        c for c in credentials.decision.chains if not _retires_any_version(c, target_ids)
+    )
     return replace(credentials, decision=replace(credentials.decision, chains=chains))
 
 
-def _retires_any(chain: Chain, version_ids: set[str]) -> bool:
+def _retires_any_version(chain: Chain, version_ids: set[str]) -> bool:
     action = chain[0]
     if not isinstance(action, TendGeneration):
         return False
     return action.step == CredentialStep.RETIRE and action.secret_id in version_ids
 
 
-def _one_ended_mark_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
+def _without_duplicate_ended_labels(decision: Decision, swarm: SwarmView) -> Decision:
     """Drop actions so that only one version of each credential is labelled ``ended`` per cycle.
 
     Several versions may share a credential, and only the last one to be retired revokes it. If the
@@ -261,7 +270,9 @@ def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> b
     return missing >= MANY_MISSING_THRESHOLD and missing * 2 >= secrets
 
 
-def _urgent_reasons(generations: Sequence[Generation], context: Context) -> dict[str, str]:
+def _reasons_to_replace_urgently(
+    generations: Sequence[Generation], context: Context
+) -> dict[str, str]:
     """Return why services must leave a generation urgently, by version id.
 
     The reason is that it is being revoked, is invalid, or expires soon. Services must leave these

@@ -53,7 +53,7 @@ LOSS_COUNT_WINDOW = 3600.0
 """Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
 
 
-def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
+def recent_credential_loss_times(version: SecretVersion, context: Context) -> list[str]:
     """Return when earlier generations were lost, according to a version's label.
 
     Only losses within the last ``LOSS_COUNT_WINDOW`` seconds are included.
@@ -64,7 +64,9 @@ def recent_loss_times(version: SecretVersion, context: Context) -> list[str]:
     return [at for at in times if since(version.id, parse_seconds(at), context.now) > after]
 
 
-def is_uncounted_loss(generation: Generation, newest: SecretVersion, context: Context) -> bool:
+def is_credential_loss_unrecorded(
+    generation: Generation, newest: SecretVersion, context: Context
+) -> bool:
     """Return whether a credential was lost before its expiry, and that loss is not yet recorded.
 
     Losses are recorded in a label on the newest version. A credential that merely reached its
@@ -82,7 +84,7 @@ def is_uncounted_loss(generation: Generation, newest: SecretVersion, context: Co
     return set(losses_now) <= set(losses_then)
 
 
-def issue_action(
+def action_to_issue_credential(
     target: SecretTarget,
     generations: Sequence[Generation],
     reason: Reason,
@@ -92,7 +94,7 @@ def issue_action(
     """Return the action that issues a new generation, under the next free number and name."""
     secret = target.secret
     newest = generations[0].mirror if generations else None
-    number, docker_name = _next_free_name(target, context)
+    number, docker_name = _next_free_version_number_and_name(target, context)
     of_source = [g for g in generations if g.mirror.identity.source == secret.source]
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
@@ -101,9 +103,12 @@ def issue_action(
     )
     document = context.vault.paths.get(secret.source)
     if newest is None and isinstance(document, StaticDocument):
-        role, rotate = _first_role(role, document)
-    labels = {SHAPE: secret.content.shape, **_history_labels(generations, reason, context)}
-    requester_labels, position = _answered_request_labels(
+        role, rotate = _choose_first_static_role(role, document)
+    labels = {
+        SHAPE: secret.content.shape,
+        **_labels_counting_past_failures(generations, reason, context),
+    }
+    requester_labels, position = _labels_for_fulfilled_requests(
         target, newest, role, context, rotate=rotate
     )
     return MintGeneration(
@@ -119,13 +124,15 @@ def issue_action(
         rotate=rotate,
         precheck=secret.precheck,
         untried=bool(generations)
-        and not any(lasts_until_next_try(generation, context) for generation in generations),
+        and not any(
+            is_usable_and_not_expiring_soon(generation, context) for generation in generations
+        ),
         issuer=_issuer_fingerprint(document),
         request=" ".join(requester_labels.values()),
     )
 
 
-def _answered_request_labels(
+def _labels_for_fulfilled_requests(
     target: SecretTarget, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return the labels that record which rotation requests the next generation fulfils.
@@ -151,7 +158,7 @@ def _answered_request_labels(
         by_operator = {}  # no clock that Vault shares shows which came first
         if _is_password_older_than_request(role, document, vault_request):
             return {}, {REQUESTS_AFTER: timestamp(0)}
-    written = _last_rotate_on_write(target, context)
+    written = _time_of_last_write_to_rotate_on(target, context)
     return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
 
 
@@ -160,7 +167,7 @@ def _was_replaced_in_vault(generation: Generation) -> bool:
     return generation.stage == GenerationStage.VANISHED and not generation.dead
 
 
-def _next_free_name(target: SecretTarget, context: Context) -> tuple[int, str]:
+def _next_free_version_number_and_name(target: SecretTarget, context: Context) -> tuple[int, str]:
     """Return the next version number whose Docker secret name is free, and that name."""
     secret = target.secret
     number = max((version.identity.version for version in target.all_versions), default=0) + 1
@@ -175,7 +182,7 @@ def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
     return f"{document.issuer} {document.expires}" if isinstance(document, IssuerDocument) else ""
 
 
-def _first_role(first: str, document: StaticDocument) -> tuple[str, bool]:
+def _choose_first_static_role(first: str, document: StaticDocument) -> tuple[str, bool]:
     """Return the static role that a secret starts with, and whether to rotate it before use.
 
     That is normally ``first``. But if Vault has never rotated that role, Vault may not know its
@@ -200,18 +207,20 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     preferred to one that is in none.
     """
     live = [g.mirror for g in generations if g.live]
-    kept = [version for version in live if not _is_abandoned(version, context)]
+    kept = [
+        version for version in live if not _is_failed_or_quarantined_and_unused(version, context)
+    ]
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
     retiring = [g.mirror for g in generations if g.stage == GenerationStage.RETIRING]
     in_specs = context.swarm.services_by_secret
     named = [version for version in (*live, *retiring) if version.id in in_specs]
-    if named and _are_unused_during_lockout(kept, generations, context):
+    if named and _are_unused_while_service_is_locked_out(kept, generations, context):
         kept = []  # no service returns to it from a lost password, and its role is the free one
     used = kept or named
     return used[0].leased if used else None
 
 
-def _are_unused_during_lockout(
+def _are_unused_while_service_is_locked_out(
     versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
 ) -> bool:
     """Return whether no service has any of these versions, and some service is locked out.
@@ -224,13 +233,13 @@ def _are_unused_during_lockout(
     return any(g.is_retired_or_lost and g.mirror.id in in_specs for g in generations)
 
 
-def _is_abandoned(version: SecretVersion, context: Context) -> bool:
+def _is_failed_or_quarantined_and_unused(version: SecretVersion, context: Context) -> bool:
     """Return whether a generation failed, or is quarantined and all services have left it."""
     unused = version.id not in context.swarm.services_by_secret
     return has_generation_failed(version) or (version.quarantined and unused)
 
 
-def _last_rotate_on_write(target: SecretTarget, context: Context) -> str | None:
+def _time_of_last_write_to_rotate_on(target: SecretTarget, context: Context) -> str | None:
     """Return Vault's time of the last write to ``rotate_on``; None if that is unknown."""
     path = target.secret.lease.rotate_on
     document = context.vault.paths.get(path) if path else None
@@ -263,7 +272,7 @@ def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, s
     return requested_by_label(request, RequestCommand.ROTATE)
 
 
-def lasts_until_next_try(generation: Generation, context: Context) -> bool:
+def is_usable_and_not_expiring_soon(generation: Generation, context: Context) -> bool:
     """Return whether a generation is valid, has not failed, and is not about to expire.
 
     Services can then stay on this generation until another one is tried.
@@ -274,7 +283,7 @@ def lasts_until_next_try(generation: Generation, context: Context) -> bool:
     return forced is None or context.now < forced
 
 
-def _history_labels(
+def _labels_counting_past_failures(
     generations: Sequence[Generation], reason: Reason, context: Context
 ) -> dict[str, str]:
     """Return the next generation's labels that count failed tries, crashes and lost credentials."""
@@ -288,8 +297,10 @@ def _history_labels(
         crashes = newest.leased.crashes
     if crashes:
         labels[CRASHES] = str(crashes)
-    vanished_at = recent_loss_times(newest, context)
-    revoked = any(is_uncounted_loss(generation, newest, context) for generation in generations)
+    vanished_at = recent_credential_loss_times(newest, context)
+    revoked = any(
+        is_credential_loss_unrecorded(generation, newest, context) for generation in generations
+    )
     if reason == Reason.LEASE_VANISHED and revoked:
         vanished_at.append(timestamp(context.now))
     if vanished_at:
@@ -298,7 +309,7 @@ def _history_labels(
 
 
 # Former names, which are released.
-recently_vanished = recent_loss_times
-is_new_revocation = is_uncounted_loss
-mint = issue_action
-lasts = lasts_until_next_try
+recently_vanished = recent_credential_loss_times
+is_new_revocation = is_credential_loss_unrecorded
+mint = action_to_issue_credential
+lasts = is_usable_and_not_expiring_soon

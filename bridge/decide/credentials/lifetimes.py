@@ -58,7 +58,7 @@ def lifetime_of(generation: Generation, context: Context) -> Lifetime:
     return _lease_lifetime(generation, context)
 
 
-def ids_expired_without_lookup(
+def generation_ids_presumed_expired(
     generations: Iterable[Generation], context: Context
 ) -> frozenset[str]:
     """Return the ids of the generations that have expired while they could not be looked up."""
@@ -147,18 +147,20 @@ def _maximum_expiry(generation: Generation, context: Context) -> float | None:
     return None
 
 
-def last_known_validity(context: Context) -> dict[str, Life]:
+def last_known_credential_lifetimes(context: Context) -> dict[str, Life]:
     """Return the last known lifetime of each lease and static password, by version id."""
     lives: dict[str, Life] = {}
     for version in context.own_versions:
         if version.leased is None or version.leased.ended:
             continue
-        if life := _observed_validity(version, context) or context.memory.lives.get(version.id):
+        if life := _lifetime_reported_by_vault(version, context) or context.memory.lives.get(
+            version.id
+        ):
             lives[version.id] = life
     return lives
 
 
-def _observed_validity(version: SecretVersion, context: Context) -> Life | None:
+def _lifetime_reported_by_vault(version: SecretVersion, context: Context) -> Life | None:
     if version.identity.source.ending == InvalidatedBy.ROTATION:
         return _password_state(version, context).life
     view = context.vault.generations.get(version.id)

@@ -18,8 +18,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.issue import LOSS_COUNT_WINDOW, is_uncounted_loss, recent_loss_times
-from bridge.decide.credentials.stage import Generation, why_vanished
+from bridge.decide.credentials.issue import (
+    LOSS_COUNT_WINDOW,
+    is_credential_loss_unrecorded,
+    recent_credential_loss_times,
+)
+from bridge.decide.credentials.stage import Generation, why_credential_was_lost
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -39,12 +43,14 @@ MAX_REPLACEMENT_PAUSE = 180.0
 """The first and the longest pause between two replacements, in seconds; each loss doubles it."""
 
 
-def hold_after_repeated_loss(
+def hold_after_repeated_credential_loss(
     lost: Generation, newest: SecretVersion, context: Context
 ) -> Hold | None:
     """Return a hold that delays the next credential if several were lost recently; else None."""
-    earlier = recent_loss_times(newest, context)
-    if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_uncounted_loss(lost, newest, context):
+    earlier = recent_credential_loss_times(newest, context)
+    if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_credential_loss_unrecorded(
+        lost, newest, context
+    ):
         return None
     losses = len(earlier) + 1
     replaced_at = context.memory.event_time(newest.id, parse_seconds(earlier[-1]), context.now)
@@ -54,7 +60,8 @@ def hold_after_repeated_loss(
     if until <= context.now:
         return None
     message = (
-        f"{why_vanished(lost)}; {_describe_losses(losses)} The next credential is issued at"
+        f"{why_credential_was_lost(lost)}; {_lost_credentials_message(losses)} The "
+        "next credential is issued at"
         f" {timestamp(until)}"
     )
     reason = Reason.LEASE_UNSTABLE
@@ -62,33 +69,39 @@ def hold_after_repeated_loss(
     return Hold(secret=newest.secret, reason=reason, message=message, until=until, steps=steps)
 
 
-def repeated_losses_notice(generations: Sequence[Generation], context: Context) -> Hold | None:
+def notice_of_repeated_credential_loss(
+    generations: Sequence[Generation], context: Context
+) -> Hold | None:
     """Return a notice if a secret has lost three or more credentials in the last hour, or None.
 
     Losses that come minutes apart are replaced at once, so no hold would ever report them.
     """
     newest = generations[0].mirror
-    losses = len(recent_loss_times(newest, context))
+    losses = len(recent_credential_loss_times(newest, context))
     if losses <= MAX_LOSSES_WITHOUT_PAUSE:
         return None
     return Hold(
-        secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=_describe_losses(losses)
+        secret=newest.secret,
+        reason=Reason.LEASE_UNSTABLE,
+        message=_lost_credentials_message(losses),
     )
 
 
-def losses_forgotten_at(generations: Sequence[Generation], context: Context) -> tuple[float, ...]:
+def times_to_forget_lost_credentials(
+    generations: Sequence[Generation], context: Context
+) -> tuple[float, ...]:
     """Return the times at which a secret's recently lost credentials stop counting as recent.
 
     Each counts for ``LOSS_COUNT_WINDOW`` seconds. The result is empty if too few were lost to delay
     the next replacement.
     """
     newest = generations[0].mirror
-    losses = recent_loss_times(newest, context)
+    losses = recent_credential_loss_times(newest, context)
     if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:
         return ()
     times = (context.memory.event_time(newest.id, parse_seconds(at), context.now) for at in losses)
     return tuple(lost_at + LOSS_COUNT_WINDOW for lost_at in times)
 
 
-def _describe_losses(losses: int) -> str:
+def _lost_credentials_message(losses: int) -> str:
     return f"{losses} credentials were lost within an hour: is somebody revoking them?"

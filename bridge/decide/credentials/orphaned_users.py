@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep
-from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains
+from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
 from bridge.model.advice.step import Shell, Step
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
@@ -30,7 +30,7 @@ from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 
 
 @dataclass(frozen=True, slots=True)
-class RevocationMiss:
+class WhyUserSurvivesRevocation:
     """The reason why revoking a lease does not drop its database user.
 
     Attributes:
@@ -41,12 +41,14 @@ class RevocationMiss:
     correction: str | None = None
 
 
-def revocation_miss_of(version: SecretVersion, vault: VaultView) -> RevocationMiss | None:
+def why_user_survives_revocation(
+    version: SecretVersion, vault: VaultView
+) -> WhyUserSurvivesRevocation | None:
     """Return why revoking a lease now would fail to drop its database user; else None."""
     if version.leased is None or vault.inferred:
         return None
     role = _role_of(version, vault)
-    if _is_unanswered(role):
+    if _was_vault_unavailable_for_role(role):
         return None
     recorded = UserLocation.read(version.leased.user_place)
     # Without its role, Vault revokes a lease by the statements that it was issued with.
@@ -55,28 +57,28 @@ def revocation_miss_of(version: SecretVersion, vault: VaultView) -> RevocationMi
     if original is None or current is None:
         return None
     if original.connection != current.connection:
-        return RevocationMiss(
+        return WhyUserSurvivesRevocation(
             f"it was created on the connection {original.connection}, and the role's `db_name`"
             f" has changed to {current.connection}"
         )
     if original.created_in == current.dropped_in:
         return None
     why = f"it is in the database {original.created_in}, and the role drops users elsewhere"
-    return RevocationMiss(
+    return WhyUserSurvivesRevocation(
         why, original.correct_revocation_statement if isinstance(role, RoleDocument) else None
     )
 
 
-def awaits_role_correction(version: SecretVersion, context: Context) -> bool:
+def is_revocation_awaiting_role_fix(version: SecretVersion, context: Context) -> bool:
     """Return whether an unused generation's revocation waits for its role to be corrected.
 
     The role's ``revocation_statements`` would drop the user in the wrong database.
     """
-    miss = revocation_miss_of(version, context.vault)
+    miss = why_user_survives_revocation(version, context.vault)
     return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
 
 
-def plan_user_location_label(generation: Generation, context: Context) -> Decision:
+def plan_label_naming_database_of_user(generation: Generation, context: Context) -> Decision:
     """Return the action that records where a generation's database user was created.
 
     The decision is empty if the label exists already, or if the Vault role does not say where it
@@ -90,10 +92,10 @@ def plan_user_location_label(generation: Generation, context: Context) -> Decisi
         return EMPTY_DECISION
     why = "the connection of its user is recorded"
     note = Annotate.for_version(version, reason=Reason.LEASE_KEPT, why=why, put=put)
-    return Decision(chains=independent_chains(note))
+    return Decision(chains=each_action_in_own_chain(note))
 
 
-def orphaned_user_step(generation: Generation, context: Context) -> NextStep | None:
+def next_step_for_undropped_db_user(generation: Generation, context: Context) -> NextStep | None:
     """Return the next step if a database user may have outlived its lease; else None."""
     version = generation.mirror
     if version.leased is None or not version.leased.lease:
@@ -103,32 +105,36 @@ def orphaned_user_step(generation: Generation, context: Context) -> NextStep | N
             return None  # removing the Docker secret confirms that the user was dropped
         return NextStep(
             _DROP_USER_BY_HAND,
-            decision=Decision(holds=(orphaned_user_hold(version, RevocationMiss(why)),)),
+            decision=Decision(
+                holds=(hold_for_undropped_db_user(version, WhyUserSurvivesRevocation(why)),)
+            ),
         )
     if not generation.lease_gone or generation.stage not in (
         GenerationStage.RETIRING,
         GenerationStage.VANISHED,
     ):
         return None
-    if version.leased.user_place and _is_unanswered(_role_of(version, context.vault)):
+    if version.leased.user_place and _was_vault_unavailable_for_role(
+        _role_of(version, context.vault)
+    ):
         return NextStep("its role is read again", decision=Decision(ending=True))
-    miss = revocation_miss_of(version, context.vault)
+    miss = why_user_survives_revocation(version, context.vault)
     if miss is None:
         return None
     # A later correction of the role no longer reaches this user.
-    hold = orphaned_user_hold(version, RevocationMiss(miss.why))
+    hold = hold_for_undropped_db_user(version, WhyUserSurvivesRevocation(miss.why))
     mark = Annotate.for_version(
         version, reason=hold.reason, why=hold.message, put={USER_LEFT: miss.why}
     )
     return NextStep(
-        _DROP_USER_BY_HAND, decision=Decision(chains=independent_chains(mark), holds=(hold,))
+        _DROP_USER_BY_HAND, decision=Decision(chains=each_action_in_own_chain(mark), holds=(hold,))
     )
 
 
 _DROP_USER_BY_HAND = "somebody must drop its user"
 
 
-def orphaned_user_hold(version: SecretVersion, miss: RevocationMiss) -> Hold:
+def hold_for_undropped_db_user(version: SecretVersion, miss: WhyUserSurvivesRevocation) -> Hold:
     """Return the hold that reports a database user whom revoking the lease does not drop."""
     user = f"the user {version.leased.user}" if version.leased else "the user"
     message = f"{user} of {version.docker_name} may still log in: {miss.why}"
@@ -157,5 +163,5 @@ def _role_of(version: SecretVersion, vault: VaultView) -> Document | Unreadable 
     return vault.role(source) if source else None
 
 
-def _is_unanswered(role: Document | Unreadable | None) -> bool:
+def _was_vault_unavailable_for_role(role: Document | Unreadable | None) -> bool:
     return isinstance(role, Unreadable) and role.is_vault_unavailable

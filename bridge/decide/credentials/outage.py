@@ -105,14 +105,14 @@ def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
     generation = generation_of(version, context)
     decision, _ = plan_renewals_and_revocations(None, [generation], None, context, frozen=True)
     chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
-    if _is_shortened(generation, context):
+    if _is_lease_shortened_to_grace(generation, context):
         # Let the lease expire, but still renew its custody token, which would end it earlier.
         skipped = action_key(lease_renewal_action(version))
         chains = [chain for chain in chains if action_key(chain[0]) != skipped]
     return Decision(chains=tuple(chains), wake=decision.wake)
 
 
-def _is_shortened(generation: Generation, context: Context) -> bool:
+def _is_lease_shortened_to_grace(generation: Generation, context: Context) -> bool:
     """Return whether a lease's TTL was cut to the grace period, which suggests it was retired.
 
     Another bridge may have become the leader and done that.
@@ -129,7 +129,11 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
     """Return when to next look up a generation in Vault, and renew it if a renewal is due."""
     decision, now = renewals_in_outage(version, context), context.now
     generation, times = generation_of(version, context), list(decision.wake)
-    if decision.chains or not times or generation.hard_end == _expiry(generation, context):
+    if (
+        decision.chains
+        or not times
+        or generation.hard_end == _credential_expiry(generation, context)
+    ):
         # A renewal has failed, Vault does not answer, or no renewal helps unless the role changes.
         expiries = [life.ends for life in (generation.lease, generation.custody) if life]
         expiry = min(expiries, default=remembered_expiry(version, context.memory))
@@ -145,7 +149,7 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
 def credential_status_in_outage(version: SecretVersion, context: Context) -> KeptCredential:
     """Return a generation's expiry times, and by when the swarm must be back to replace it."""
     generation, source = generation_of(version, context), version.identity.source
-    expires = _expiry(generation, context)
+    expires = _credential_expiry(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
     deadlines = [generation.hard_end]
     if generation.stage != GenerationStage.ALIVE or not source.has_lease:
@@ -165,7 +169,7 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Kep
     )
 
 
-def _expiry(generation: Generation, context: Context) -> float | None:
+def _credential_expiry(generation: Generation, context: Context) -> float | None:
     """Return when a credential expires or was lost, from memory if Vault no longer reports it."""
     if generation.lease:
         return generation.lease.ends

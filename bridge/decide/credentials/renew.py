@@ -12,21 +12,21 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule
 from bridge.decide.credentials.orphaned_users import (
-    orphaned_user_hold,
-    orphaned_user_step,
-    plan_user_location_label,
-    revocation_miss_of,
+    hold_for_undropped_db_user,
+    next_step_for_undropped_db_user,
+    plan_label_naming_database_of_user,
+    why_user_survives_revocation,
 )
 from bridge.decide.credentials.revoke import (
+    action_to_mark_credential_ended,
     clean_up_after_lease,
     ids_safe_to_retire,
     ignorable_lost_task_ids,
     is_revocation_requested,
     is_revoked_by_bridge,
     lease_rules_of,
-    mark_ended,
     plan_retirement,
-    step_for_retiring,
+    step_for_retiring_generation,
 )
 from bridge.decide.credentials.stage import (
     Generation,
@@ -34,10 +34,15 @@ from bridge.decide.credentials.stage import (
     NextStep,
     lease_action,
     lease_renewal_action,
-    why_vanished,
+    why_credential_was_lost,
 )
-from bridge.decide.credentials.unrevoked import unattempted_revocation_hold
-from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains, merge_decisions
+from bridge.decide.credentials.unrevoked import hold_if_due_revocation_is_skipped
+from bridge.decide.decision import (
+    EMPTY_DECISION,
+    Decision,
+    each_action_in_own_chain,
+    merge_decisions,
+)
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration
 from bridge.model.cycle.conditions import Hold, LeaseCondition
@@ -100,11 +105,11 @@ def plan_renewals_and_revocations(
             continue
         version = generation.mirror
         is_frozen = frozen and not is_revocation_requested(version, context.swarm)
-        miss = revocation_miss_of(version, context.vault) if generation.lease else None
+        miss = why_user_survives_revocation(version, context.vault) if generation.lease else None
         # A revocation that is sure to miss its user would only end the lease.
         is_suspended = is_frozen or bool(miss and miss.correction)
         may_retire = version.id in due_ids and not is_suspended
-        if left := orphaned_user_step(generation, context):
+        if left := next_step_for_undropped_db_user(generation, context):
             next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
             next_step = _step_for_valid_generation(generation, generations[0], target, due, context)
@@ -113,9 +118,11 @@ def plan_renewals_and_revocations(
                 generation, target, context, may_retire=may_retire, frozen=is_suspended
             )
         decisions.append(next_step.decision)
-        hold = unattempted_revocation_hold(generation, target, due_ids, context, frozen=is_frozen)
+        hold = hold_if_due_revocation_is_skipped(
+            generation, target, due_ids, context, frozen=is_frozen
+        )
         if miss and _is_due_for_revocation(generation, due_ids):
-            hold = orphaned_user_hold(version, miss)
+            hold = hold_for_undropped_db_user(version, miss)
         if hold:
             decisions.append(Decision(holds=(hold,)))
             next_step = NextStep("its revocation is held up")
@@ -143,7 +150,8 @@ def _step_for_valid_generation(
     if not is_newest and context.swarm.is_only_on_down_nodes(generation.mirror.id):
         next_step = replace(next_step, why="only tasks on nodes that are down have it")
     return replace(
-        next_step, decision=next_step.decision + plan_user_location_label(generation, context)
+        next_step,
+        decision=next_step.decision + plan_label_naming_database_of_user(generation, context),
     )
 
 
@@ -169,11 +177,11 @@ def _step_by_stage(
             why = f"{version.docker_name} is kept in the swarm"
             step, reason = CredentialStep.MAKE_PERMANENT, Reason.CUSTODY_PROVISIONAL
             permanent = lease_action(version, step, reason, why, patience=2.0)
-            decision = Decision(chains=independent_chains(permanent))
+            decision = Decision(chains=each_action_in_own_chain(permanent))
             return NextStep("the bridge extends its lifetime", decision=decision)
         case GenerationStage.RETIRING:
             absent = ignorable_lost_task_ids(version, target, context)
-            return step_for_retiring(
+            return step_for_retiring_generation(
                 generation,
                 absent,
                 rules,
@@ -190,7 +198,9 @@ def _step_by_stage(
                 generation, ignorable_lost_task_ids(version, target, context), rules, context
             )
         case _:
-            return _step_for_unconfirmed_or_foreign(generation, context.now, may_retire=may_retire)
+            return _step_for_unknown_or_foreign_lease(
+                generation, context.now, may_retire=may_retire
+            )
 
 
 def _step_for_dead_credential(
@@ -204,10 +214,10 @@ def _step_for_dead_credential(
     version, now = generation.mirror, context.now
     if version.leased and not version.leased.dead:
         # The evidence is only in memory, and a restart must not bring the credential back.
-        why, put = why_vanished(generation), {DEAD: generation.dead}
+        why, put = why_credential_was_lost(generation), {DEAD: generation.dead}
         mark = Annotate.for_version(version, reason=Reason.LEASE_VANISHED, why=why, put=put)
         return NextStep(
-            "services leave it", why=why, decision=Decision(chains=independent_chains(mark))
+            "services leave it", why=why, decision=Decision(chains=each_action_in_own_chain(mark))
         )
     if generation.unknown:
         return NextStep("it is looked up again")
@@ -221,7 +231,7 @@ def _step_for_dead_credential(
     # Open connections may still work, and the expiry of the lease would close them (I4).
     _, renewal = _plan_lease_renewal(generation, now)
     decision = _plan_custody_renewal(generation, now) + renewal
-    return NextStep("services leave it", why=why_vanished(generation), decision=decision)
+    return NextStep("services leave it", why=why_credential_was_lost(generation), decision=decision)
 
 
 def _lease_condition(generation: Generation, next_step: NextStep) -> LeaseCondition:
@@ -272,7 +282,7 @@ def _renewals_and_next_step(
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
     ending = generation.mirror.identity.source.ending
-    unrenewable_expiry = _unrenewable_expiry(generation)
+    unrenewable_expiry = _expiry_if_not_renewable(generation)
     if not newest:
         return NextStep(
             f"its {_CREDENTIAL_NAMES[ending]} is kept until no task uses it", decision=decision
@@ -293,7 +303,7 @@ def _renewals_and_next_step(
     return NextStep("its lease is renewed", lease_at, decision=decision)
 
 
-def _unrenewable_expiry(generation: Generation) -> float | None:
+def _expiry_if_not_renewable(generation: Generation) -> float | None:
     """Return the expiry of a credential that cannot be renewed; None for any other."""
     lease = generation.lease
     return lease.ends if lease and not lease.renewable else None
@@ -309,7 +319,7 @@ def _next_rotation_step(
     if due_at <= context.now and pause_of(context.swarm.pauses, generation.mirror.secret):
         return NextStep("a new credential is issued after the pause")
     at = max(due_at, context.now)
-    at = due.window_hold_until(context.rollout.windows, at) or at
+    at = due.delayed_by_windows_until(context.rollout.windows, at) or at
     if due.forced_at is not None:
         at = min(at, max(due.forced_at, context.now))
     return NextStep("a new credential is issued", at)
@@ -360,7 +370,7 @@ def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | Non
 
 
 def _renewal_if_due(renewal: TendGeneration, at: float, now: float) -> Decision:
-    return Decision(chains=independent_chains(renewal)) if now >= at else Decision(wake=(at,))
+    return Decision(chains=each_action_in_own_chain(renewal)) if now >= at else Decision(wake=(at,))
 
 
 def _longest_retry_pause(life: Life, now: float) -> float:
@@ -388,7 +398,7 @@ def _renew_at(version: SecretVersion, life: Life) -> float:
     return max(life.ends - life.granted * share, granted_at + MIN_RENEWAL_INTERVAL)
 
 
-def _step_for_unconfirmed_or_foreign(
+def _step_for_unknown_or_foreign_lease(
     generation: Generation, now: float, *, may_retire: bool
 ) -> NextStep:
     """Return the next step for a lease that Vault has not confirmed, or that somebody else owns.
@@ -400,7 +410,9 @@ def _step_for_unconfirmed_or_foreign(
         return NextStep("it is looked up again")
     if may_retire:
         why = "its lease is not this bridge's, and nothing uses it"
-        decision = Decision(chains=independent_chains(mark_ended(version, now, why)))
+        decision = Decision(
+            chains=each_action_in_own_chain(action_to_mark_credential_ended(version, now, why))
+        )
         return NextStep("its Docker secret is removed", decision=decision)
     message = (
         f"{version.docker_name} is neither renewed nor revoked: its token is not a custody token of"

@@ -25,19 +25,22 @@ from bridge.decide.credentials.due import (
     pending_rotate_on_request,
     rotation_schedule_of,
 )
-from bridge.decide.credentials.issue import issue_action, lasts_until_next_try
+from bridge.decide.credentials.issue import (
+    action_to_issue_credential,
+    is_usable_and_not_expiring_soon,
+)
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
     forced_rotation_time,
-    why_vanished,
+    why_credential_was_lost,
 )
 from bridge.decide.credentials.usable import (
     failed_service_ids,
-    failure_quarantines,
     has_generation_failed,
     is_rolled_back_by_operator,
     is_suspect,
+    quarantines_caused_by_failures,
     usable_generations,
 )
 from bridge.decide.versions.approvals import may_issue_outside_windows
@@ -89,7 +92,7 @@ IssueDecision = tuple[Reason, str] | Hold | None
 """The reason and message for issuing a credential now, a hold if it must wait, or else None."""
 
 
-def with_issue_or_hold(
+def with_new_credential_or_hold(
     target: SecretTarget,
     generations: Sequence[Generation],
     context: Context,
@@ -158,11 +161,11 @@ def _decide_whether_to_issue(
     due = rotation_schedule_of(target, generations, context)
     live = [g for g in generations if _may_be_used(g)]
     if pause:
-        return _pause_hold(pause, generations[0].mirror, live, due, context)
+        return _hold_for_paused_rotation(pause, generations[0].mirror, live, due, context)
     newest = generations[0]
     if newest in live and needs_recreating(newest.mirror, target.secret, context.swarm):
         return Reason.NEW_GENERATION, f"a file of {newest.mirror.docker_name} was removed"
-    return _decide_successor(target, generations, live, due, context)
+    return _decide_whether_to_replace_newest(target, generations, live, due, context)
 
 
 def _may_be_used(generation: Generation) -> bool:
@@ -171,7 +174,7 @@ def _may_be_used(generation: Generation) -> bool:
     )
 
 
-def _decide_successor(
+def _decide_whether_to_replace_newest(
     target: SecretTarget,
     generations: Sequence[Generation],
     live: Sequence[Generation],
@@ -184,14 +187,14 @@ def _decide_successor(
         live: The generations that are valid and have not failed, newest first.
     """
     newest = generations[0].mirror
-    request_reason = _request_reason(newest, context.swarm)
+    request_reason = _why_operator_requested_rotation(newest, context.swarm)
     cannot_be_tried = _is_suspect_without_fallback(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
     has_failed = (
         has_generation_failed(newest)
         or cannot_be_tried
-        or _is_service_stuck_on_expiring(generations, context)
+        or _is_service_stuck_on_expiring_credential(generations, context)
     )
     if has_failed and (retry := _decide_retry(target, generations, live, due, context)):
         return retry
@@ -199,14 +202,14 @@ def _decide_successor(
     # Services have no working credential, so neither a window nor a rotation delays the next.
     lost = _lost_generation(generations, live)
     if lost and lost.stage == GenerationStage.VANISHED and not request_reason:
-        return _replace_vanished_credential(target, lost, newest, context)
+        return _decide_on_lost_credential(target, lost, newest, context)
     if lost or not live or (cannot_be_tried and request_reason):
-        return _replace_unusable_credential(newest, request_reason, context)
+        return _decide_on_unusable_credential(newest, request_reason, context)
 
     # A rotation to a quarantined generation never finishes, and a leak cannot wait for hours.
     if request_reason and (newest.quarantined or _is_leaked_and_proof_overdue(newest, context)):
         due = replace(due, open=False)
-    return _decide_by_schedule(live, due, request_reason, context)
+    return _decide_due_or_requested_rotation(live, due, request_reason, context)
 
 
 def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
@@ -231,7 +234,7 @@ def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> boo
     return is_long and context.now >= newest.created + settings.timeout
 
 
-def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
+def _why_operator_requested_rotation(newest: SecretVersion, swarm: SwarmView) -> str | None:
     """Return why an operator wants the newest generation replaced; None if none does."""
     request = swarm.pending_request(RequestCommand.ROTATE, newest.secret)
     if request is None:
@@ -246,7 +249,7 @@ def _request_reason(newest: SecretVersion, swarm: SwarmView) -> str | None:
     return "an operator asked for it"
 
 
-def _pause_hold(
+def _hold_for_paused_rotation(
     pause: Pause,
     newest: SecretVersion,
     live: Sequence[Generation],
@@ -255,10 +258,10 @@ def _pause_hold(
 ) -> Hold | None:
     """Return a hold if a pause keeps a credential from being replaced."""
     name = newest.secret
-    request_reason = _request_reason(newest, context.swarm)
+    request_reason = _why_operator_requested_rotation(newest, context.swarm)
     if not live:
         reason, problem = Reason.LEASE_ENDING, "the credential in use is no longer valid"
-    elif _is_forced_by_expiry(due, context.now):
+    elif _is_rotation_forced_by_expiry(due, context.now):
         reason, problem = Reason.LEASE_ENDING, f"the credential in use expires soon ({due.why})"
     elif request_reason:
         # It may have leaked, so the plan must not look as if nothing were to be done.
@@ -271,14 +274,14 @@ def _pause_hold(
     return Hold(secret=name, reason=reason, message=message, cause=Reason.PAUSED)
 
 
-def _is_forced_by_expiry(due: RotationSchedule, now: float) -> bool:
+def _is_rotation_forced_by_expiry(due: RotationSchedule, now: float) -> bool:
     return due.forced_at is not None and due.forced_at <= now
 
 
 # --- Scheduled and requested rotations ------------------------------------------------------------
 
 
-def _decide_by_schedule(
+def _decide_due_or_requested_rotation(
     live: Sequence[Generation], due: RotationSchedule, request_reason: str | None, context: Context
 ) -> IssueDecision:
     """Decide whether a due or requested rotation starts now.
@@ -287,7 +290,7 @@ def _decide_by_schedule(
     An operator's approval overrides only the window.
     """
     wanted = request_reason is not None or due.is_due(context.now)
-    opening = due.window_hold_until(context.rollout.windows, context.now)
+    opening = due.delayed_by_windows_until(context.rollout.windows, context.now)
     if may_issue_outside_windows(live[0].mirror, context.swarm):
         opening = None
     may_start = opening is None and not due.open
@@ -295,7 +298,7 @@ def _decide_by_schedule(
         return Reason.ROTATION_ASKED, request_reason
     if may_start and wanted:
         return Reason.ROTATION_DUE, due.why
-    if _is_forced_by_expiry(due, context.now):
+    if _is_rotation_forced_by_expiry(due, context.now):
         return Reason.FORCED_BY_EXPIRY, due.why  # this overrides windows and an open rotation
     if wanted and due.open:
         return _unfinished_rotation_hold(live, context)
@@ -350,7 +353,7 @@ def with_rotations_batched(
     return targets
 
 
-def with_shared_retries(
+def with_lost_credentials_replaced_together(
     targets: Iterable[SecretTarget],
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
@@ -416,7 +419,9 @@ def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generatio
     return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
 
 
-def _is_service_stuck_on_expiring(generations: Sequence[Generation], context: Context) -> bool:
+def _is_service_stuck_on_expiring_credential(
+    generations: Sequence[Generation], context: Context
+) -> bool:
     """Return whether a service failed on the newest generation, and its older one is expiring.
 
     An older generation that is already retired or lost counts too. The newest generation may be
@@ -451,8 +456,10 @@ def _decide_retry(
     is, a write to ``rotate_on`` counts as a request only after the previous rotation has finished.
     """
     newest = generations[0].mirror
-    request_reason = _request_reason(newest, context.swarm)
-    if _is_locked_out(_in_use_except_by_held_jobs(generations, context.swarm)):
+    request_reason = _why_operator_requested_rotation(newest, context.swarm)
+    if _is_any_credential_retired_or_lost(
+        _generations_of_updatable_services(generations, context.swarm)
+    ):
         # A request is answered at once: no window or open rotation counts in a lockout.
         if request_reason:
             return Reason.ROTATION_ASKED, request_reason
@@ -474,11 +481,11 @@ def _retry_or_hold_after_failure(
 
     version, now = newest.mirror, context.now
     tries = version.leased.tries if version.leased else 1
-    marks = failure_quarantines(version)
+    marks = quarantines_caused_by_failures(version)
     failed_at = max(
         context.memory.event_time(version.id, parse_seconds(mark.at), now) for mark in marks
     )
-    in_use = _in_use_except_by_held_jobs(generations, context.swarm)
+    in_use = _generations_of_updatable_services(generations, context.swarm)
     has_fallback = _has_fallback(newest, live)
     did_not_help = crashes_persist_after_reissue(version, context)
     spent = MAX_FAILED_GENERATIONS if did_not_help else tries
@@ -492,7 +499,11 @@ def _retry_or_hold_after_failure(
         return Reason.NEW_GENERATION, f"{version.docker_name} failed, and this is try {tries + 1}"
 
     name, why = version.secret, cause_of_failure(marks[0].why)
-    if spent >= MAX_FAILED_GENERATIONS and has_fallback and not _is_locked_out(in_use):
+    if (
+        spent >= MAX_FAILED_GENERATIONS
+        and has_fallback
+        and not _is_any_credential_retired_or_lost(in_use)
+    ):
         # The budget is spent and services have a credential, so an operator has time to act.
         problem = f"{tries} new credentials failed one after the other"
         if did_not_help:
@@ -536,7 +547,7 @@ def _next_try_at(
         times.extend(at for at in last_tries if at > failed_at)  # the earlier ones are used up
     if not has_fallback:
         times.append(failed_at + timeout)  # services have nothing to roll back to
-    if _is_locked_out(in_use):
+    if _is_any_credential_retired_or_lost(in_use):
         # All secrets try at the same moments: a service that lost two needs both in one update.
         period = min(timeout, losses.MAX_REPLACEMENT_PAUSE)
         times.append(failed_at + period - failed_at % period)
@@ -558,7 +569,7 @@ def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
     return any(other is not newest and not is_suspect(other.mirror) for other in live)
 
 
-def _in_use_except_by_held_jobs(
+def _generations_of_updatable_services(
     generations: Iterable[Generation], swarm: SwarmView
 ) -> list[Generation]:
     """Return the generations that are in a service's spec, ignoring jobs that are never updated.
@@ -573,7 +584,7 @@ def _in_use_except_by_held_jobs(
     return in_use
 
 
-def _is_locked_out(in_use: Iterable[Generation]) -> bool:
+def _is_any_credential_retired_or_lost(in_use: Iterable[Generation]) -> bool:
     return any(generation.is_retired_or_lost for generation in in_use)
 
 
@@ -599,7 +610,7 @@ def _lost_generation(
     return next((g for g in generations if g.stage == GenerationStage.VANISHED), None)
 
 
-def _replace_unusable_credential(
+def _decide_on_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the reason and message for issuing a credential because services have no usable one.
@@ -618,17 +629,17 @@ def _replace_unusable_credential(
     return Reason.NEW_GENERATION, why
 
 
-def _replace_vanished_credential(
+def _decide_on_lost_credential(
     target: SecretTarget, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the reason for replacing a lost credential now, or a hold after repeated losses.
 
     A write to ``rotate_on`` lifts that hold.
     """
-    why = why_vanished(lost)
+    why = why_credential_was_lost(lost)
     if target.secret.source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, why  # Vault rotates a single static role by design
-    pause = losses.hold_after_repeated_loss(lost, newest, context)
+    pause = losses.hold_after_repeated_credential_loss(lost, newest, context)
     if pause and not pending_rotate_on_request(target, newest, context.vault):
         return pause
     return Reason.LEASE_VANISHED, why
@@ -648,10 +659,10 @@ def _with_new_generation(
 
     If the credential needs a static role that cannot be rotated now, a hold is added instead.
     """
-    create = issue_action(target, generations, reason, why, context)
+    create = action_to_issue_credential(target, generations, reason, why, context)
     if not create.rotate:
         return replace(target, create=create)  # it invalidates no existing password
-    role_hold = _role_in_use_hold(create, generations, context.swarm)
+    role_hold = _hold_if_static_role_is_in_use(create, generations, context.swarm)
     if role_hold:
         return replace(target, hold=role_hold)
     usable = usable_generations(generations)
@@ -659,7 +670,7 @@ def _with_new_generation(
         return replace(target, create=create)  # services have no valid password to protect
 
     name, current = create.secret, usable[0]
-    if _must_roll_back_first(usable, context):
+    if _must_roll_back_before_rotating(usable, context):
         message = f"a new credential waits for the rollback from {current.mirror.docker_name}"
         hold = Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
         return replace(target, hold=hold, failing=current.mirror)
@@ -676,7 +687,7 @@ def _with_new_generation(
     return replace(target, create=create)
 
 
-def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> bool:
+def _must_roll_back_before_rotating(usable: Sequence[Generation], context: Context) -> bool:
     """Return whether services must be rolled back before the next static role is rotated.
 
     Services alternate between two static roles, so the next rotation would invalidate the former
@@ -694,12 +705,14 @@ def _must_roll_back_first(usable: Sequence[Generation], context: Context) -> boo
     services = context.swarm.services_by_secret.get(newest.id, ())
     if any(service.is_job_never_updated for service in services):
         return False  # a job would keep the failing role, so no role would become free
-    if not any(g.mirror.is_rollout_complete and lasts_until_next_try(g, context) for g in former):
+    if not any(
+        g.mirror.is_rollout_complete and is_usable_and_not_expiring_soon(g, context) for g in former
+    ):
         return False  # no good password lasts until services could leave it again
     return is_stalled_by_crashes(newest, [g.mirror for g in former], context.swarm, context.now)
 
 
-def _role_in_use_hold(
+def _hold_if_static_role_is_in_use(
     create: MintGeneration, generations: Iterable[Generation], swarm: SwarmView
 ) -> Hold | None:
     """Return a hold if the static role to rotate next has a password that is still needed.
@@ -715,7 +728,7 @@ def _role_in_use_hold(
         return None
     name = create.secret
     message = f"a new credential needs the role {create.role} ({why_needed})"
-    if not _are_services_split_by_role(live, swarm):
+    if not _are_services_stuck_on_different_roles(live, swarm):
         return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
     command: Literal["resume", "retry"] = (
         "resume" if is_rolled_back_by_operator(live[0]) else "retry"
@@ -728,7 +741,7 @@ def _role_in_use_hold(
     return Hold(secret=name, reason=Reason.RETIRING, message=message, steps=steps)
 
 
-def _are_services_split_by_role(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
+def _are_services_stuck_on_different_roles(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether services are stuck on different static roles, because of a quarantine.
 
     That is so if every valid password is in use, and one is quarantined for particular services.
@@ -757,5 +770,6 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
 
 
 # Former names, which are released.
-with_mint = with_issue_or_hold
+with_shared_retries = with_lost_credentials_replaced_together
+with_mint = with_new_credential_or_hold
 with_company = with_rotations_batched

@@ -23,7 +23,7 @@ from bridge.decide.credentials.usable import (
     is_rolled_back_by_operator,
     is_suspect,
 )
-from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import Annotate, Chain, CredentialStep, TendGeneration, action_key
@@ -98,7 +98,7 @@ def ids_safe_to_retire(
         return frozenset()
     rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
-    return _retirable_ids(candidates, alive, target, swarm)
+    return _obsolete_or_surplus_generation_ids(candidates, alive, target, swarm)
 
 
 def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
@@ -111,7 +111,7 @@ def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
     return swarm.pending_request(RequestCommand.FORGET, version.secret) is not None
 
 
-def _retirable_ids(
+def _obsolete_or_surplus_generation_ids(
     candidates: Sequence[SecretVersion],
     alive: Sequence[SecretVersion],
     target: SecretTarget,
@@ -119,10 +119,10 @@ def _retirable_ids(
 ) -> frozenset[str]:
     obsolete = frozenset(v.id for v in candidates if _is_obsolete(v, alive, target, swarm))
     unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
-    return obsolete | _excess_unused_ids(unused_valid, alive, target)
+    return obsolete | _ids_over_limit_of_unused_credentials(unused_valid, alive, target)
 
 
-def _excess_unused_ids(
+def _ids_over_limit_of_unused_credentials(
     unused_valid: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
 ) -> frozenset[str]:
     """Return the ids of the unused valid generations that exceed ``MAX_UNUSED_CREDENTIALS``.
@@ -174,7 +174,7 @@ def _is_obsolete(
     if version.is_gone and target.secret.leased:
         return True
     if version not in target.mirrors:
-        return _is_obsolete_of_former_source(version, target, swarm)
+        return _is_former_source_credential_obsolete(version, target, swarm)
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
     # A newer generation is good and no operator rolled it back. Or all its services are scaled
     # to 0: they need no rollback target, and may stay at 0 for ever.
@@ -192,7 +192,7 @@ def _is_obsolete(
     return bool(newer) and not _may_become_rollback_target(version, newer)
 
 
-def _is_obsolete_of_former_source(
+def _is_former_source_credential_obsolete(
     version: SecretVersion, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     if target.secret.leased and version.quarantined and not version.is_rollout_complete:
@@ -229,10 +229,12 @@ def _is_good_or_scaled_to_zero(
     """
     if version.is_rollout_complete:
         return True
-    return swarm.is_used_only_at_zero_tasks(version.id) and not _awaits_first_version(target, swarm)
+    return swarm.is_used_only_at_zero_tasks(
+        version.id
+    ) and not _does_any_service_await_first_version(target, swarm)
 
 
-def _awaits_first_version(target: SecretTarget, swarm: SwarmView) -> bool:
+def _does_any_service_await_first_version(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether a service with tasks has no version of the secret yet, and will get one."""
     own = {version.id for version in target.all_versions}
     for mapping in target.secret.services:
@@ -321,7 +323,12 @@ def plan_retirement(
     )
     chain: Chain = (mark,)
     if version.identity.source.has_lease and generation.lease and generation.lease.renewable:
-        chain = (mark, _shorten_or_revoke(version, _grace_seconds(version, rules), why, absent))
+        chain = (
+            mark,
+            _action_to_shorten_or_revoke_lease(
+                version, _grace_seconds(version, rules), why, absent
+            ),
+        )
     return NextStep("it is being revoked", decision=Decision(chains=(chain,), ending=True))
 
 
@@ -330,7 +337,7 @@ _UNUSED_MESSAGE = "nothing uses it any more"
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
     """Plan to label a version as ``ended``, but keep its credential valid for another version."""
-    chain: Chain = (mark_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
+    chain: Chain = (action_to_mark_credential_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
     return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
 
 
@@ -352,7 +359,7 @@ def _grace_deadline(version: SecretVersion, rules: LeaseRules, context: Context)
     )
 
 
-def _shorten_or_revoke(
+def _action_to_shorten_or_revoke_lease(
     version: SecretVersion, grace: float, why: str, absent: frozenset[str]
 ) -> TendGeneration:
     at_once = version.leased.at_once if version.leased else ""
@@ -363,7 +370,7 @@ def _shorten_or_revoke(
     )
 
 
-def step_for_retiring(
+def step_for_retiring_generation(
     generation: Generation,
     absent: frozenset[str],
     rules: LeaseRules,
@@ -422,11 +429,13 @@ def _step_for_retiring_lease(
         deadline = max(grace_deadline, now)
     action = None
     if lease.ends > deadline + GRACE_TOLERANCE and not frozen:
-        why = _why_revoked_first(version, context.swarm) or "it is marked for revocation"
-        action = _shorten_or_revoke(version, grace, why, absent)
+        why = _why_revoked_before_rollout(version, context.swarm) or "it is marked for revocation"
+        action = _action_to_shorten_or_revoke_lease(version, grace, why, absent)
     wake = (lease.ends + 0.5, grace_deadline) if action else (lease.ends + 0.5,)
     decision = Decision(
-        chains=independent_chains(action), wake=wake, ending=lease.ends <= now + MAX_WAIT_FOR_EXPIRY
+        chains=each_action_in_own_chain(action),
+        wake=wake,
+        ending=lease.ends <= now + MAX_WAIT_FOR_EXPIRY,
     )
     return NextStep("its credential expires", lease.ends, decision=decision)
 
@@ -473,7 +482,7 @@ def _revoke_or_rotate_after_grace(
     if version.identity.source.ending == InvalidatedBy.ROTATION:
         step, following = CredentialStep.ROTATE, f"the static role {leased.role} is rotated"
         why = "nothing uses its password any more"
-    why = _why_revoked_first(version, context.swarm) or why
+    why = _why_revoked_before_rollout(version, context.swarm) or why
     revocation = lease_action(
         version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first
     )
@@ -482,19 +491,19 @@ def _revoke_or_rotate_after_grace(
         put = {UNREVOCABLE: timestamp(now)}
         note = Annotate.for_version(version, reason=failure.reason, why=failure.message, put=put)
         return NextStep(
-            "it expires", decision=Decision(chains=independent_chains(note), ending=True)
+            "it expires", decision=Decision(chains=each_action_in_own_chain(note), ending=True)
         )
     due = now >= grace_deadline and not frozen
     ending = failure is None or failure.passes  # else it is held until somebody acts
     decision = Decision(
-        chains=independent_chains(revocation if due else None),
+        chains=each_action_in_own_chain(revocation if due else None),
         wake=(grace_deadline,),
         ending=ending,
     )
     return NextStep(following, max(grace_deadline, now), decision=decision)
 
 
-def _why_revoked_first(version: SecretVersion, swarm: SwarmView) -> str:
+def _why_revoked_before_rollout(version: SecretVersion, swarm: SwarmView) -> str:
     """Return the message for a credential that `rotate --revoke-first` revokes; else empty."""
     if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
@@ -556,13 +565,16 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
     if generation.lease_gone and generation.custody and not foreign:
         action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
     elif generation.lease_gone and (generation.custody_gone or foreign):
-        action = mark_ended(version, now, _WHY_INVALID_MESSAGES[version.identity.source.ending])
+        action = action_to_mark_credential_ended(
+            version, now, _WHY_INVALID_MESSAGES[version.identity.source.ending]
+        )
     return NextStep(
-        _REMOVAL_FOLLOWS_MESSAGE, decision=Decision(chains=independent_chains(action), ending=True)
+        _REMOVAL_FOLLOWS_MESSAGE,
+        decision=Decision(chains=each_action_in_own_chain(action), ending=True),
     )
 
 
-def mark_ended(version: SecretVersion, now: float, why: str) -> Annotate:
+def action_to_mark_credential_ended(version: SecretVersion, now: float, why: str) -> Annotate:
     """Return the action that labels a version as ``ended``, so its Docker secret can be removed."""
     return Annotate.for_version(
         version,
@@ -578,6 +590,6 @@ absent_users = ignorable_lost_task_ids
 rules_of = lease_rules_of
 revokes = is_revoked_by_bridge
 retire = plan_retirement
-end_of = step_for_retiring
+end_of = step_for_retiring_generation
 clear_up = clean_up_after_lease
-ended = mark_ended
+ended = action_to_mark_credential_ended

@@ -13,10 +13,10 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 
 
-def split_credential_holds(desired: Desired) -> Iterator[Hold]:
+def holds_for_fields_split_across_secrets(desired: Desired) -> Iterator[Hold]:
     """Yield a hold for each secret that seems to hold only half of a credential.
 
     Say that one secret takes `username` from a role, and another takes `password`. Each gets its
@@ -24,14 +24,16 @@ def split_credential_holds(desired: Desired) -> Iterator[Hold]:
     wrong, and must stop no renewal.
     """
     leased = (secret for secret in desired.secrets if secret.leased)
-    for secrets in grouped((str(secret.source), secret) for secret in leased).values():
+    for secrets in group_by_key((str(secret.source), secret) for secret in leased).values():
         if len(secrets) > 1:
-            yield from _splits_of_source(secrets)
+            yield from _holds_for_split_fields_of_one_source(secrets)
 
 
-def _splits_of_source(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
-    by_fields = grouped(
-        (fields, secret) for secret in secrets if (fields := _paired_fields_used(secret))
+def _holds_for_split_fields_of_one_source(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
+    by_fields = group_by_key(
+        (fields, secret)
+        for secret in secrets
+        if (fields := _used_fields_that_belong_together(secret))
     )
     holds: dict[str, Hold] = {}
     for (own, takers), (other, others) in permutations(by_fields.items(), 2):
@@ -51,7 +53,7 @@ def _splits_of_source(secrets: Sequence[DesiredSecret]) -> Iterator[Hold]:
     yield from holds.values()
 
 
-def _paired_fields_used(secret: DesiredSecret) -> frozenset[str] | None:
+def _used_fields_that_belong_together(secret: DesiredSecret) -> frozenset[str] | None:
     """Return the fields that a secret uses and that only work together, such as user and password.
 
     The result is None if the secret uses all fields.
@@ -65,4 +67,4 @@ def _quoted_list(fields: frozenset[str]) -> str:
 
 
 # Former names, which are released.
-split_credentials = split_credential_holds
+split_credentials = holds_for_fields_split_across_secrets

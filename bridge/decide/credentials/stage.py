@@ -22,7 +22,12 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.remembered_expiry import remembered_expiry
 from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.former_paths import retired_names
-from bridge.model.cycle.actions import CredentialStep, TendGeneration, action_key, issue_backoff_key
+from bridge.model.cycle.actions import (
+    CredentialStep,
+    TendGeneration,
+    action_key,
+    backoff_key_for_issuing,
+)
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
@@ -128,16 +133,16 @@ class Generation:
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
     """Return a version's credential as a ``Generation``, with its stage and its state in Vault."""
-    generation = _generation_by_lookups(version, context)
+    generation = _generation_from_labels_and_vault(version, context)
     if generation.is_retired_or_lost:
         return generation
     # Vault goes on calling a credential valid whose user is lost, or whose issuer is revoked.
-    if evidence := _why_dead(generation, context):
+    if evidence := _why_credential_no_longer_works(generation, context):
         return replace(generation, stage=GenerationStage.VANISHED, dead=evidence)
     return generation
 
 
-def _why_dead(generation: Generation, context: Context) -> str | None:
+def _why_credential_no_longer_works(generation: Generation, context: Context) -> str | None:
     """Return the evidence that a credential no longer works; None without any.
 
     An outage does not count as evidence.
@@ -153,7 +158,7 @@ def _why_dead(generation: Generation, context: Context) -> str | None:
     return context.world.refused_logins.get(version.id)
 
 
-def why_vanished(generation: Generation) -> str:
+def why_credential_was_lost(generation: Generation) -> str:
     """Return a message on how a credential became invalid without the bridge revoking it."""
     version = generation.mirror
     if generation.dead:
@@ -161,7 +166,7 @@ def why_vanished(generation: Generation) -> str:
     return version.identity.source.vanished(version.docker_name, version.leased)
 
 
-def _generation_by_lookups(version: SecretVersion, context: Context) -> Generation:
+def _generation_from_labels_and_vault(version: SecretVersion, context: Context) -> Generation:
     """Build a version's ``Generation``, judging its stage by its labels and by Vault's answers."""
     leased, view = version.leased, context.vault.generations.get(version.id)
     if leased is None or leased.ended:
@@ -172,7 +177,7 @@ def _generation_by_lookups(version: SecretVersion, context: Context) -> Generati
     # Retiring is final, whatever Vault answers.
     if leased.retiring:
         return replace(generation, stage=GenerationStage.RETIRING)
-    if _is_foreign(generation):
+    if _belongs_to_another_owner(generation):
         return replace(generation, stage=GenerationStage.FOREIGN)
     # Without Vault's answer, nothing is concluded. If the lease is gone, its token is irrelevant.
     if view is None or (generation.unknown and not generation.lease_gone):
@@ -206,7 +211,7 @@ def _observed_generation(version: SecretVersion, view: GenerationView | None) ->
     )
 
 
-def _is_foreign(generation: Generation) -> bool:
+def _belongs_to_another_owner(generation: Generation) -> bool:
     """Return whether a version's labels name a lease or token that is not this bridge's.
 
     If a pipeline wrote the lease into KV, a token that does not fit the present configuration is
@@ -235,7 +240,7 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
     generation = replace(
         generation,
         hard_end=_max_expiry(generation, role),
-        ready_at=_ready_at(version, context),
+        ready_at=_credential_usable_from(version, context),
         renewals_in_doubt_since=_renewals_in_doubt_since(generation, context),
     )
     # A token that was never renewed keeps its short TTL, so a crash leaves no credential behind.
@@ -251,7 +256,7 @@ def _renewals_in_doubt_since(generation: Generation, context: Context) -> float 
     again once a renewal has succeeded.
     """
     lease = generation.lease
-    failure = context.memory.backoffs.get(issue_backoff_key(generation.mirror.secret))
+    failure = context.memory.backoffs.get(backoff_key_for_issuing(generation.mirror.secret))
     if lease is None or failure is None or failure.since is None:
         return None
     if failure.reason not in (Reason.VAULT_REFUSED, Reason.DATABASE_UNREACHABLE):
@@ -260,7 +265,7 @@ def _renewals_in_doubt_since(generation: Generation, context: Context) -> float 
     return failure.since if granted_at < failure.since else None
 
 
-def _ready_at(version: SecretVersion, context: Context) -> float | None:
+def _credential_usable_from(version: SecretVersion, context: Context) -> float | None:
     delay = version.identity.source.delay
     at = context.memory.event_time(version.id, version.created, context.now) + delay
     return at if delay and context.now < at else None
@@ -353,7 +358,7 @@ def has_expired(version: SecretVersion, context: Context) -> bool:
     return expiry is not None and expiry <= first_missed
 
 
-def first_missed_times(context: Context) -> dict[str, float]:
+def times_leases_were_first_missing(context: Context) -> dict[str, float]:
     """Return when each missing lease or custody token was first found missing, by version id."""
     return {
         secret_id: context.memory.vanished.get(secret_id, view.as_of)
@@ -480,8 +485,9 @@ __getattr__ = retired_names(__name__)
 
 
 # Former names, which are released.
+why_vanished = why_credential_was_lost
 Stage = GenerationStage
-vanished = first_missed_times
+vanished = times_leases_were_first_missing
 forced_from = forced_rotation_time
 renew_lease = lease_renewal_action
 Need = NextStep

@@ -30,7 +30,7 @@ _SUSPENDED_MESSAGE = (
 )
 
 
-def unattempted_revocation_hold(
+def hold_if_due_revocation_is_skipped(
     generation: Generation,
     target: SecretTarget | None,
     due_ids: Collection[str],
@@ -101,7 +101,9 @@ def _leftover_alias_hold(
     return Hold(
         secret=version.secret,
         reason=Reason.REVOCATION_FAILED,
-        message=_message(version, f"the leftover alias {', '.join(names)} still has it"),
+        message=_not_revoked_message(
+            version, f"the leftover alias {', '.join(names)} still has it"
+        ),
         cause=Reason.ALIAS_UNMANAGED,
         version_id=version.id,
         steps=(alias_removal_step(names),),
@@ -112,14 +114,14 @@ def _revocation_failed_hold(version: SecretVersion, cause: Reason, why: str) -> 
     return Hold(
         secret=version.secret,
         reason=Reason.REVOCATION_FAILED,
-        message=_message(version, why),
+        message=_not_revoked_message(version, why),
         cause=cause,
         version_id=version.id,
         steps=USUAL_STEPS.get(cause, ()),
     )
 
 
-def _message(version: SecretVersion, why: str) -> str:
+def _not_revoked_message(version: SecretVersion, why: str) -> str:
     user = version.leased.user if version.leased else ""
     subject = f"the user {user}" if user else "the credential"
     return f"{subject} of {version.docker_name} is not revoked: {why}"

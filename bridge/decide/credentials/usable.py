@@ -24,7 +24,7 @@ def with_usable_generation(target: SecretTarget, generations: Sequence[Generatio
     """
     usable = [g for g in generations if not g.is_retired_or_lost]
     former = {v.id for v in target.others if v.leased and v.leased.ended}
-    target = _with_generation_stages(target, generations)
+    target = _with_unusable_generations_marked(target, generations)
     return replace(
         target,
         vault_version=target.mirrors[0].identity.version if target.mirrors else None,
@@ -50,7 +50,7 @@ def with_former_role_generations(
     )
 
 
-def _with_generation_stages(
+def _with_unusable_generations_marked(
     target: SecretTarget, generations: Sequence[Generation]
 ) -> SecretTarget:
     """Return a copy of ``target`` that records which generations services must not get.
@@ -80,7 +80,7 @@ def with_kv_leases(
     The result is ``target``, with a hold if the newest lease is unusable or expires soon. The
     bridge can report such a credential, but cannot replace it.
     """
-    target = _with_generation_stages(target, generations)
+    target = _with_unusable_generations_marked(target, generations)
     newest = generations[0] if generations else None
     if newest is None or target.hold or target.create:
         return target
@@ -185,7 +185,7 @@ def failed_service_ids(version: SecretVersion) -> set[str]:
     return set(version.quarantines(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
 
 
-def failure_quarantines(version: SecretVersion) -> list[Quarantine]:
+def quarantines_caused_by_failures(version: SecretVersion) -> list[Quarantine]:
     """Return a version's quarantines, except those that an operator set."""
     return [mark for mark in version.asides.values() if mark.by != QuarantineCause.OPERATOR]
 
@@ -215,6 +215,6 @@ with_former_generations = with_former_role_generations
 failed = has_generation_failed
 update_may_be_the_cause = may_update_explain_failure
 failed_for = failed_service_ids
-failures_of = failure_quarantines
+failures_of = quarantines_caused_by_failures
 rolled_back = is_rolled_back_by_operator
 usable_of = usable_generations

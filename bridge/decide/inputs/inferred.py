@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
@@ -34,7 +34,7 @@ def infer_vault_view(
         vault_errors: The secrets that the leader cannot use in Vault, if that was queried.
     """
     desired = resolve_without_vault(desired, swarm)
-    paths = _inferred_documents(desired, swarm, vault_errors or {})
+    paths = _infer_metadata_by_path(desired, swarm, vault_errors or {})
     if vault_errors is not None:
         paths = _with_roles_assumed_readable(paths, desired, swarm)
     vault_errors = vault_errors or {}
@@ -53,7 +53,7 @@ def infer_vault_view(
     )
 
 
-def _inferred_documents(
+def _infer_metadata_by_path(
     desired: Desired, swarm: SwarmView, vault_errors: VaultErrors
 ) -> Mapping[Source, Document | Unreadable]:
     """Return each Vault path's metadata, as inferred from mirrored versions and leader errors.
@@ -69,7 +69,7 @@ def _inferred_documents(
         leader_error = vault_errors.get(secret.name) or vault_errors.get(ALL_SECRETS)
         document = leader_error or secret.source.inferred(of_source, refused)
         if document:
-            paths[secret.source] = _more_informative(paths[secret.source], document)
+            paths[secret.source] = _more_informative_document(paths[secret.source], document)
     return paths
 
 
@@ -95,7 +95,7 @@ def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
 
     A tree contributes only the paths that are already mirrored, and still needed.
     """
-    return resolve(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
+    return resolve_trees_and_labels(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
 
 
 def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
@@ -109,7 +109,7 @@ def _unqueried_vault(now: float) -> VaultView:
     return VaultView(as_of=now, paths={}, inferred=True)
 
 
-def _more_informative(
+def _more_informative_document(
     one: Document | Unreadable, other: Document | Unreadable
 ) -> Document | Unreadable:
     """Choose between two inferred reads of one Vault path.

@@ -34,7 +34,7 @@ from bridge.model.versions.labels import PREFIX
 
 
 @dataclass(frozen=True, slots=True)
-class Resolved:
+class ResolvedConfiguration:
     """The configuration of one cycle, with its trees and the services' labels expanded.
 
     Attributes:
@@ -47,27 +47,34 @@ class Resolved:
     holds: tuple[Hold, ...] = ()
 
 
-def ensure_resolved(desired: Desired | Resolved, world: World) -> Resolved:
+def ensure_resolved(
+    desired: Desired | ResolvedConfiguration, world: World
+) -> ResolvedConfiguration:
     """Expand a configuration's trees and the services' labels, unless that is already done.
 
     Args:
-        desired: The configuration, or the result of ``resolve`` for this same world.
+        desired: The configuration, or the result of ``resolve_trees_and_labels`` for this same
+            world.
     """
-    return desired if isinstance(desired, Resolved) else resolve(desired, world)
+    return (
+        desired
+        if isinstance(desired, ResolvedConfiguration)
+        else resolve_trees_and_labels(desired, world)
+    )
 
 
-def resolve(configured: Desired, world: World) -> Resolved:
+def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfiguration:
     """Return the configuration with its trees and labels expanded against Vault and the swarm."""
     labelled = [service for service in world.swarm.services if service.asks]
     if not (labelled or configured.trees):
-        return Resolved(configured)
+        return ResolvedConfiguration(configured)
     adopts = {
         name: request
         for name, request in world.swarm.wishes.items()
         if request.do == RequestCommand.ADOPT
     }
     expanded_trees = expand_trees(
-        configured, world, _needed_names(labelled, adopts, configured.discovery)
+        configured, world, _requested_secret_names(labelled, adopts, configured.discovery)
     )
     secrets = {secret.name: secret for secret in (*configured.secrets, *expanded_trees.secrets)}
     added: defaultdict[str, list[Mapping]] = defaultdict(list)
@@ -79,10 +86,10 @@ def resolve(configured: Desired, world: World) -> Resolved:
             holds.append(result)
     for name, mappings in added.items():
         secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
-    return Resolved(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
+    return ResolvedConfiguration(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
 
 
-def _needed_names(
+def _requested_secret_names(
     labelled: Iterable[Service], adopts: Map[str, OperatorRequest], grants: Collection[Grant]
 ) -> set[str]:
     """Return the secret names that services request by label, and those that await adoption.
@@ -145,7 +152,7 @@ def _resolve_label(
     hold = Hold(secret=name, reason=Reason.LABEL_MISTAKEN, message="", service=service.name)
     if not is_granted(configured.discovery, service.name, name):
         # Another bridge may have a secret of that name, and judges the label itself.
-        if name not in secrets and not expanded_trees.has(name):
+        if name not in secrets and not expanded_trees.has_path_for_name(name):
             return None
         message = f"{label}: `discovery.allow_services` does not let it ask for that"
         return replace(hold, reason=Reason.LABEL_NOT_ALLOWED, message=message)
@@ -165,5 +172,6 @@ def _resolve_label(
 
 
 # Former names, which are released.
-Asked = Resolved
+resolve = resolve_trees_and_labels
+Asked = ResolvedConfiguration
 resolved = ensure_resolved

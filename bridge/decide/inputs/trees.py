@@ -80,9 +80,11 @@ class ExpandedTrees:
     _trees: tuple[Tree, ...]
     _inferred: bool = False
 
-    def has(self, name: str) -> bool:
+    def has_path_for_name(self, name: str) -> bool:
         """Return whether any tree lists a path that would get this secret name."""
         return any(claim.name == name for claim in self._listed.claims.get(name.lower(), ()))
+
+    has = has_path_for_name  # released name
 
     def why_missing(self, name: str) -> Hold | None:
         """Return the hold that explains why no tree gives a secret of this name; or None."""
@@ -106,7 +108,7 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     trees = configured.trees
     if not trees:
         return ExpandedTrees((), {}, _index_listings(()), ())
-    listed = _index_listings(tuple((tree, _paths_of(tree, world.vault)) for tree in trees))
+    listed = _index_listings(tuple((tree, _listed_paths_of(tree, world.vault)) for tree in trees))
     resolver = _NameResolver(
         configured=configured,
         swarm=world.swarm,
@@ -237,11 +239,13 @@ class _NameResolver:
             lower: The name in lower case.
             needed: The spellings of the name that are requested or in use, such as `DB` and `db`.
         """
-        claims, mirrored = self._claims(lower, needed)
+        claims, mirrored = self._paths_competing_for_name(lower, needed)
         if not claims:
             return None, None
         chosen = mirrored or claims[0]
-        why = self._why_unavailable(lower, chosen, alone=len(claims) == 1 or mirrored is not None)
+        why = self._why_name_is_unavailable(
+            lower, chosen, alone=len(claims) == 1 or mirrored is not None
+        )
         if why:
             return None, _name_clash_hold(claims, f"{chosen.name}{why}")
         others = [claim for claim in claims if claim != chosen]
@@ -253,16 +257,18 @@ class _NameResolver:
             return None, hold
         return chosen.tree.secret(chosen.name, chosen.source), hold
 
-    def _claims(self, lower: str, needed: set[str]) -> tuple[list[_NameClaim], _NameClaim | None]:
+    def _paths_competing_for_name(
+        self, lower: str, needed: set[str]
+    ) -> tuple[list[_NameClaim], _NameClaim | None]:
         """Return the KV paths that would get a name, and the one already mirrored under it."""
         claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
         others = {claim.name for claim in claims} - needed
-        mirrored = self._mirrored_claim([*sorted(needed), *sorted(others)])
+        mirrored = self._path_already_mirrored_as([*sorted(needed), *sorted(others)])
         if mirrored and mirrored not in claims:
             claims.append(mirrored)  # it keeps its name although it is not listed (I9)
         return claims, mirrored
 
-    def _why_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
+    def _why_name_is_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
         """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
 
         The text continues a message that ends with the name.
@@ -277,7 +283,7 @@ class _NameResolver:
             return f", which Docker does not allow: {_ALLOWED_NAME_TEXT}"
         return "" if alone else ", and that is one name to Docker"
 
-    def _mirrored_claim(self, names: Iterable[str]) -> _NameClaim | None:
+    def _path_already_mirrored_as(self, names: Iterable[str]) -> _NameClaim | None:
         """Return the tree's path that is already mirrored under one of these names; or None."""
         for name in names:
             for version in self.swarm.versions_of(self.configured.instance, name)[:1]:
@@ -305,7 +311,7 @@ def _name_clash_hold(claims: Sequence[_NameClaim], outcome: str) -> Hold:
 # --- listings -------------------------------------------------------------------------------------
 
 
-def _paths_of(tree: Tree, vault: VaultView) -> tuple[str, ...]:
+def _listed_paths_of(tree: Tree, vault: VaultView) -> tuple[str, ...]:
     listing = vault.result_for(tree.place)
     return listing.paths if isinstance(listing, PathList) else ()
 
@@ -361,7 +367,7 @@ def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -
 
 def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold | None:
     if isinstance(listing, Unreadable):
-        return _hold(tree, listing.reason, listing.message, waits=listing == NOT_READ_YET)
+        return _make_hold(tree, listing.reason, listing.message, waits=listing == NOT_READ_YET)
     if not isinstance(listing, PathList):
         return None
     if count > tree.max_secrets:
@@ -369,15 +375,15 @@ def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold |
             f"{count} paths below {tree.place} are more than `max_secrets: {tree.max_secrets}`, so"
             " nothing new is mirrored: narrow `prefix`, `include` or `exclude`, or raise it"
         )
-        return _hold(tree, Reason.TOO_MANY_SECRETS, message)
+        return _make_hold(tree, Reason.TOO_MANY_SECRETS, message)
     if listing.denied:
         folders = ", ".join(f"{tree.place}{folder}" for folder in listing.denied[:3])
         message = f"the bridge's token may not list {folders}, so nothing in it is found"
-        return _hold(tree, Reason.PERMISSION_DENIED, message)
+        return _make_hold(tree, Reason.PERMISSION_DENIED, message)
     return None
 
 
-def _hold(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
+def _make_hold(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=tree.name, reason=reason, message=message, waits=waits)
 
 

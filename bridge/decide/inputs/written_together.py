@@ -49,7 +49,7 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
         versions = list(_current_kv_versions(action, context))
         if not versions:
             continue
-        complete_at = max(_related_writes_done_at(version, context) for version in versions)
+        complete_at = max(_deadline_for_related_writes(version, context) for version in versions)
         changed = {version.identity.source for version in versions}
         for path in _kv_paths_of_service(action.service_id, context) - changed:
             if context.vault.queried_at(path) < complete_at and _is_path_responsive(path, context):
@@ -75,7 +75,7 @@ def _current_kv_versions(update: RollService, context: Context) -> Iterator[Secr
             yield version
 
 
-def _related_writes_done_at(version: SecretVersion, context: Context) -> float:
+def _deadline_for_related_writes(version: SecretVersion, context: Context) -> float:
     """Return the time by which values that belong with a new version should all be in Vault.
 
     For example, a certificate's key may be written to another path a moment after the certificate.

@@ -43,7 +43,7 @@ FULL_DECISION_TIME_SHARE = 1 / 1000
 """The share of the time spent on decisions that reuse no cached result, within the limits above."""
 
 
-def full_decision_interval(took: float) -> float:
+def seconds_between_uncached_decisions(took: float) -> float:
     """Return the seconds until all secrets are decided again without cached results.
 
     ``took`` is the duration of the latest such decision, in seconds.
@@ -53,7 +53,7 @@ def full_decision_interval(took: float) -> float:
     )
 
 
-def full_read_pause(took: float, waiting: int) -> float:
+def seconds_between_full_swarm_reads(took: float, waiting: int) -> float:
     """Return for how many seconds to postpone non-urgent writes after reading the whole swarm.
 
     Marking a version as unused, or removing it, needs a fresh read of the whole swarm, and each

@@ -16,18 +16,18 @@ LAST_ANSWER_TIMEOUT = 1.0
 """Seconds to wait for Vault's answer to the last request, so that a hanging path delays little."""
 
 
-def first_read_timeout(desired: Desired, world: World, max_rps: float) -> float:
+def seconds_to_wait_for_unread_paths(desired: Desired, world: World, max_rps: float) -> float:
     """Return how many seconds to wait at most for the Vault paths that were never read yet.
 
     The result is 0 if all paths were read, or if the swarm may have work that should not wait.
     """
     unread = sum(answer == NOT_READ_YET for answer in world.vault.paths.values())
-    if not unread or not _seems_idle(desired, world.swarm):
+    if not unread or not _swarm_seems_idle(desired, world.swarm):
         return 0.0
     return unread / max_rps + LAST_ANSWER_TIMEOUT
 
 
-def _seems_idle(desired: Desired, swarm: SwarmView) -> bool:
+def _swarm_seems_idle(desired: Desired, swarm: SwarmView) -> bool:
     if swarm.wishes or swarm.reads:
         return False  # an operator waits
     for version in swarm.versions:

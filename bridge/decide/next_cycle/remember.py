@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.generations import configured_source_generations, generations_by_name
-from bridge.decide.credentials.lifetimes import last_known_validity
-from bridge.decide.credentials.stage import first_missed_times
+from bridge.decide.credentials.lifetimes import last_known_credential_lifetimes
+from bridge.decide.credentials.stage import times_leases_were_first_missing
 from bridge.decide.credentials.usable import with_usable_generation
-from bridge.decide.inputs.resolve import Resolved, ensure_resolved
+from bridge.decide.inputs.resolve import ResolvedConfiguration, ensure_resolved
 from bridge.decide.rollout.admitting.gates import RESEND_COUNT_WINDOW
 from bridge.decide.rollout.situations.jobs import job_change_times
 from bridge.decide.services.progress import (
@@ -18,9 +18,9 @@ from bridge.decide.services.progress import (
     candidate_version_ids,
     progress_of,
 )
-from bridge.decide.services.trials import alias_trials_of
+from bridge.decide.services.trials import times_on_aliased_versions
 from bridge.decide.services.workers import worker_exits_of
-from bridge.decide.versions.choose import pending_confirmation_of
+from bridge.decide.versions.choose import first_read_of_missing_secret
 from bridge.decide.versions.target import SecretTarget, find_target
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import Desired
@@ -31,7 +31,7 @@ from bridge.model.cycle.actions import (
     TendGeneration,
     action_key,
     affected_names,
-    is_create_secret_key,
+    is_backoff_key_of_create_secret,
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
 from bridge.model.cycle.world import World
@@ -54,7 +54,7 @@ _OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
 
 def next_memory(
-    desired: Desired | Resolved,
+    desired: Desired | ResolvedConfiguration,
     memory: Memory,
     world: World,
     outcomes: Iterable[Outcome],
@@ -75,25 +75,27 @@ def next_memory(
     events = [event for version in context.own_versions for event in version.events]
     events += job_change_times(context.swarm)
     return Memory(
-        seen=_current_version_first_seen(targets, memory, now),
+        seen=_when_current_versions_were_first_seen(targets, memory, now),
         watches=_task_observations(context),
-        verdicts=_content_verdicts(memory, outcomes),
-        backoffs=_backoffs(memory, outcomes, now),
-        rolls=_recent_update_times(memory, outcomes, now),
+        verdicts=_refused_content_by_secret(memory, outcomes),
+        backoffs=_updated_backoffs(memory, outcomes, now),
+        rolls=_recent_service_update_times(memory, outcomes, now),
         second_looks={
             t.secret.name: confirmation
             for t in targets
-            if (confirmation := pending_confirmation_of(t, memory, world.vault))
+            if (confirmation := first_read_of_missing_secret(t, memory, world.vault))
         },
-        vanished=first_missed_times(context),
-        lives=last_known_validity(context),
+        vanished=times_leases_were_first_missing(context),
+        lives=last_known_credential_lifetimes(context),
         dates=memory.event_times(events, now),
         met=_first_seen_times(context),
-        trials=alias_trials_of(context),
+        trials=times_on_aliased_versions(context),
     )
 
 
-def _content_verdicts(memory: Memory, outcomes: Iterable[Outcome]) -> dict[str, ContentVerdict]:
+def _refused_content_by_secret(
+    memory: Memory, outcomes: Iterable[Outcome]
+) -> dict[str, ContentVerdict]:
     """Return the latest refusal of a Vault version's content for each secret, by secret name.
 
     The refusals in ``outcomes`` are added to those in ``memory``.
@@ -106,24 +108,26 @@ def _content_verdicts(memory: Memory, outcomes: Iterable[Outcome]) -> dict[str, 
     return {**memory.verdicts, **refused}
 
 
-def _backoffs(memory: Memory, outcomes: Iterable[Outcome], now: float) -> dict[str, Backoff]:
+def _updated_backoffs(
+    memory: Memory, outcomes: Iterable[Outcome], now: float
+) -> dict[str, Backoff]:
     """Return the backoff of each failed action; an action that succeeded loses its backoff."""
     backoffs = {key: b for key, b in memory.backoffs.items() if b.until > now - LONGEST_BACKOFF}
     for outcome in outcomes:
         key = action_key(outcome.action)
         if outcome.result in _FIRST_RETRY_DELAYS:
-            backoffs[key] = _backoff(outcome, backoffs.get(key), now)
+            backoffs[key] = _backoff_after_failure(outcome, backoffs.get(key), now)
         else:
             backoffs.pop(key, None)
         if isinstance(outcome.action, CreateSecret) and outcome.result == Result.DONE:
             # An earlier version that could not be mirrored would be reported as this one's error.
             earlier = (key for key, b in backoffs.items() if b.secrets == (outcome.action.secret,))
-            for stale_key in [key for key in earlier if is_create_secret_key(key)]:
+            for stale_key in [key for key in earlier if is_backoff_key_of_create_secret(key)]:
                 del backoffs[stale_key]
     return backoffs
 
 
-def _recent_update_times(
+def _recent_service_update_times(
     memory: Memory, outcomes: Iterable[Outcome], now: float
 ) -> dict[tuple[str, str], tuple[float, ...]]:
     """Return the last ten times at which each service was updated to each Docker secret."""
@@ -149,7 +153,7 @@ def _first_seen_times(context: Context) -> Mapping[tuple[str, float], float]:
     return {(owner, date): met_at(owner, context.now, date) for owner, date in (*undated, *updates)}
 
 
-def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
+def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     tries = before.tries + 1 if before else 1
     pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], LONGEST_BACKOFF)
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
@@ -170,13 +174,13 @@ def _backoff(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
         service=service,
     )
     if isinstance(outcome.action, MintGeneration):
-        return _backoff_after_failed_issue(
+        return _backoff_after_failure_to_issue(
             backoff, outcome.action, before, now, lease_left=outcome.lease_left
         )
     return backoff
 
 
-def _backoff_after_failed_issue(
+def _backoff_after_failure_to_issue(
     backoff: Backoff,
     action: MintGeneration,
     before: Backoff | None,
@@ -215,7 +219,7 @@ def _backoff_after_failed_issue(
     return backoff
 
 
-def _current_version_first_seen(
+def _when_current_versions_were_first_seen(
     targets: Iterable[SecretTarget], memory: Memory, now: float
 ) -> Mapping[str, tuple[Identity, float]]:
     first_seen: dict[str, tuple[Identity, float]] = {}

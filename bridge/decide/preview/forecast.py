@@ -36,15 +36,15 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import (
     DockerSecret,
     StoredFile,
+    docker_names_of_extra_files,
     first_file_labels,
-    part_labels,
-    part_names,
+    labels_for_extra_file,
 )
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.requests import REQUEST_PREFIX, read_operator_requests
 from bridge.model.swarm.by_version import with_adopted_aliases
 from bridge.model.swarm.service import Service, UpdateState
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
@@ -82,11 +82,11 @@ def forecast_changes(
         plan: The plan that the next cycle would carry out, decided from ``world``.
     """
     world, plan = _simulate_adoptions(desired, world, plan, memory, now)
-    at_once = _without_limits(desired, len(world.swarm.services))
+    at_once = _without_rollout_limits(desired, len(world.swarm.services))
     next_world = simulate_plan(desired.instance, world, plan, now)
     next_world, next_plan = _simulate_requests(_without_waves(at_once), next_world, memory, now)
-    stuck = _holds_behind_stuck_wave(at_once, next_world, memory, now)
-    changes = assign_waves(_changes(plan, next_plan, world.swarm, stuck), desired)
+    stuck = _holds_waiting_for_blocked_wave(at_once, next_world, memory, now)
+    changes = assign_waves(_changes_to_show(plan, next_plan, world.swarm, stuck), desired)
     rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
     created = {name for c in changes if c.kind == ChangeKind.CREATE for name in c.secrets}
     holds = tuple(_remaining_holds(plan, next_plan, stuck, rolled))
@@ -96,10 +96,10 @@ def forecast_changes(
         holds=holds,
         under_way=tuple(_services_in_state(State.ROLLING, next_plan.conditions, reported)),
         failed=tuple(_services_in_state(State.DEGRADED, next_plan.conditions, reported)),
-        waiting=tuple(_waiting_conditions(next_plan.conditions, reported, created)),
+        waiting=tuple(_conditions_of_waiting_secrets(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_notices_for_held_secrets(plan)),
         conditions=plan.conditions,
-        duration=_estimated_duration(changes, world.swarm, desired.rollout),
+        duration=_estimated_seconds_for_all_rollouts(changes, world.swarm, desired.rollout),
     )
 
 
@@ -139,7 +139,7 @@ def _simulate_requests(
     return answered, decide(desired, answered, memory, now)
 
 
-def _without_limits(desired: Desired, services: int) -> Desired:
+def _without_rollout_limits(desired: Desired, services: int) -> Desired:
     """Return the configuration with the limits lifted that make services wait for their update.
 
     ``max_in_flight`` is raised above ``services``, the number of services, and the delay
@@ -154,7 +154,7 @@ def _without_waves(desired: Desired) -> Desired:
     return replace(desired, rollout=replace(desired.rollout, waves=()), secrets=secrets)
 
 
-def _holds_behind_stuck_wave(
+def _holds_waiting_for_blocked_wave(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> Mapping[_SecretAndService, Hold]:
     """Return the holds of services that wait for a wave which only an operator can unblock."""
@@ -167,18 +167,20 @@ def _holds_behind_stuck_wave(
 # --- the duration ---------------------------------------------------------------------------------
 
 
-def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Rollout) -> float:
+def _estimated_seconds_for_all_rollouts(
+    changes: Iterable[Change], swarm: SwarmView, rollout: Rollout
+) -> float:
     """Estimate the seconds until all rollouts have baked, if none fails or is held."""
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
     max_in_flight = rollout.max_services_in_flight(len(rolls))
-    waves = grouped((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
+    waves = group_by_key((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
     duration = 0.0
     for services in waves.values():
         # Each service takes the first slot of ``max_in_flight`` that becomes free.
         free_at = [0.0] * min(max_in_flight, len(services))
         baked_at = 0.0
         for service in services:
-            settled_at = free_at[0] + _update_duration(service)
+            settled_at = free_at[0] + _estimated_update_seconds(service)
             heapq.heapreplace(free_at, settled_at)
             # Swarm's monitor period is the first part of the bake.
             bake = rollout.bake_and_proof_seconds(service.unhealthy_after)
@@ -187,7 +189,7 @@ def _estimated_duration(changes: Iterable[Change], swarm: SwarmView, rollout: Ro
     return duration
 
 
-def _update_duration(service: Service) -> float:
+def _estimated_update_seconds(service: Service) -> float:
     """Estimate the seconds for which a service's update takes up a slot of ``max_in_flight``."""
     if service.is_job or not service.desired_tasks:
         return _TASKLESS_UPDATE_SECONDS
@@ -213,10 +215,12 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
     for action in (action for chain in plan.chains for action in chain):
         match action:
             case CreateSecret():
-                secrets |= _simulated_file_secrets(action, _created_secret(action, now))
+                secrets |= _simulated_secret_for_each_file(
+                    action, _simulated_mirrored_secret(action, now)
+                )
             case MintGeneration():
-                issued = _issued_secret(instance, action, vault, now)
-                secrets |= _simulated_file_secrets(action, issued)
+                issued = _simulated_credential_secret(instance, action, vault, now)
+                secrets |= _simulated_secret_for_each_file(action, issued)
                 vault = _with_valid_generation(vault, action, issued, now)
             case Annotate() if action.secret_id in secrets:
                 annotated = secrets[action.secret_id]
@@ -238,28 +242,28 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
     return World(vault, next_swarm)
 
 
-def _simulated_file_secrets(
+def _simulated_secret_for_each_file(
     action: CreateSecret | MintGeneration, first: DockerSecret
 ) -> dict[str, DockerSecret]:
     files = list(action.content.by_file)
-    names = part_names(action.secret, files, first.name)
+    names = docker_names_of_extra_files(action.secret, files, first.name)
     parts = {file: StoredFile(f"planned {name}", name) for file, name in names.items()}
     secrets = [
-        replace(first, id=part.id, name=part.name, labels=part_labels(first.labels, file))
+        replace(first, id=part.id, name=part.name, labels=labels_for_extra_file(first.labels, file))
         for file, part in parts.items()
     ]
     secrets.append(replace(first, labels=first_file_labels(first.labels, files[0], parts)))
     return {secret.id: secret for secret in secrets}
 
 
-def _created_secret(action: CreateSecret, now: float) -> DockerSecret:
+def _simulated_mirrored_secret(action: CreateSecret, now: float) -> DockerSecret:
     driver = action.content.template_driver
     return DockerSecret(
         f"planned {action.docker_name}", action.docker_name, now, action.labels, driver
     )
 
 
-def _issued_secret(
+def _simulated_credential_secret(
     instance: str, action: MintGeneration, vault: VaultView, now: float
 ) -> DockerSecret:
     """Return the Docker secret of a generation, as if Vault had issued its credential."""
@@ -311,7 +315,7 @@ def _with_valid_generation(
 # --- changes and holds for the report -------------------------------------------------------------
 
 
-def _changes(
+def _changes_to_show(
     plan: Plan, next_plan: Plan, swarm: SwarmView, stuck: Collection[_SecretAndService]
 ) -> Iterator[Change]:
     """Yield the changes to show in a forecast: creations, rollouts, then revocations and removals.
@@ -323,21 +327,21 @@ def _changes(
             unblock. Their rollouts in ``next_plan`` are left out.
     """
     actions = [action for chain in plan.chains for action in chain]
-    yield from _creations(actions)
+    yield from _changes_that_create_secrets(actions)
     begun, later = (
         _updates_by_service(actions),
         _updates_by_service(action for chain in next_plan.chains for action in chain),
     )
     asked_by = {(c.name, s.name): s.asked_by for c in next_plan.conditions for s in c.services}
     for service_id in begun | later:
-        roll = _merged_roll(begun.get(service_id), later.get(service_id), stuck)
+        roll = _merge_service_updates(begun.get(service_id), later.get(service_id), stuck)
         if roll:
-            yield _roll_change(roll, swarm, asked_by, now=service_id in begun)
+            yield _change_for_service_update(roll, swarm, asked_by, now=service_id in begun)
     for action in actions:
         if isinstance(action, TendGeneration) and action.step in _REVOCATION_STEPS:
-            yield _secret_change(ChangeKind.END, str(action.step), action)
+            yield _change_for_revocation_or_removal(ChangeKind.END, str(action.step), action)
         elif isinstance(action, RemoveSecret):
-            yield _secret_change(ChangeKind.REMOVE, action.why, action)
+            yield _change_for_revocation_or_removal(ChangeKind.REMOVE, action.why, action)
 
 
 def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, ...]:
@@ -377,7 +381,7 @@ def _updates_by_service(actions: Iterable[Action]) -> dict[str, RollService]:
     return {action.service_id: action for action in actions if isinstance(action, RollService)}
 
 
-def _merged_roll(
+def _merge_service_updates(
     begun: RollService | None, later: RollService | None, stuck: Collection[_SecretAndService]
 ) -> RollService | None:
     """Merge two updates of one service into one; return None if it would replace no secret.
@@ -401,7 +405,7 @@ def _merged_roll(
     return replace(roll, swaps=tuple(swaps.values()))
 
 
-def _creation_change(action: CreateSecret | MintGeneration) -> Change:
+def _change_for_new_version(action: CreateSecret | MintGeneration) -> Change:
     if isinstance(action, CreateSecret):
         identity = action.identity
         summary, version = f"version {identity.version} of {identity.source}", identity.version
@@ -411,7 +415,9 @@ def _creation_change(action: CreateSecret | MintGeneration) -> Change:
         if action.role:
             summary = f"{'a new' if action.rotate else 'the'} password of static role {action.role}"
         created, verified = "", True
-    if parts := part_names(action.secret, list(action.content.by_file), action.docker_name):
+    if parts := docker_names_of_extra_files(
+        action.secret, list(action.content.by_file), action.docker_name
+    ):
         summary += f", with {', '.join(parts.values())}"
     return Change(
         kind=ChangeKind.CREATE,
@@ -426,7 +432,7 @@ def _creation_change(action: CreateSecret | MintGeneration) -> Change:
     )
 
 
-def _roll_change(
+def _change_for_service_update(
     action: RollService, swarm: SwarmView, asked_by: Mapping[tuple[str, str], AskedBy], *, now: bool
 ) -> Change:
     service, name = swarm.service_by_id.get(action.service_id), action.service_name
@@ -450,15 +456,15 @@ def _roll_change(
     )
 
 
-def _creations(actions: Iterable[Action]) -> Iterator[Change]:
+def _changes_that_create_secrets(actions: Iterable[Action]) -> Iterator[Change]:
     for action in actions:
         if isinstance(action, CreateSecret | MintGeneration):
-            yield _creation_change(action)
+            yield _change_for_new_version(action)
         elif isinstance(action, SwitchAlias):
-            yield _switch_change(action)
+            yield _change_for_alias_switch(action)
 
 
-def _switch_change(action: SwitchAlias) -> Change:
+def _change_for_alias_switch(action: SwitchAlias) -> Change:
     return Change(
         kind=ChangeKind.CREATE,
         summary=f"alias of {action.version.docker_name}",
@@ -470,7 +476,9 @@ def _switch_change(action: SwitchAlias) -> Change:
     )
 
 
-def _secret_change(kind: ChangeKind, summary: str, action: TendGeneration | RemoveSecret) -> Change:
+def _change_for_revocation_or_removal(
+    kind: ChangeKind, summary: str, action: TendGeneration | RemoveSecret
+) -> Change:
     return Change(
         kind=kind,
         summary=summary,
@@ -534,7 +542,7 @@ def _notices_for_held_secrets(plan: Plan) -> Iterator[Hold]:
             yield Hold(secret=condition.name, reason=condition.reason, message=condition.message)
 
 
-def _waiting_conditions(
+def _conditions_of_waiting_secrets(
     conditions: Iterable[Condition], reported: set[tuple[str, str]], created: set[str]
 ) -> Iterator[Condition]:
     names = {name for name, _ in reported} | created

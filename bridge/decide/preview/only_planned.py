@@ -56,7 +56,7 @@ def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) ->
     for action in (action for chain in plan.chains for action in chain):
         if isinstance(action, CreateSecret | MintGeneration):
             created = action if isinstance(action, MintGeneration) else action.identity
-            if not _is_allowed(action, world.swarm, reviewed, ()):
+            if not _is_allowed_by_reviewed_plan(action, world.swarm, reviewed, ()):
                 unusable = Unusable(
                     Reason.NOT_IN_PLAN, _NOT_IN_PLAN_MESSAGE, version=created.version
                 )
@@ -78,17 +78,19 @@ def only_reviewed_changes(
     kept: list[Chain] = []
     dropped: list[Chain] = []
     for chain in plan.chains:
-        if all(_is_allowed(action, swarm, reviewed, begun) for action in chain):
+        if all(_is_allowed_by_reviewed_plan(action, swarm, reviewed, begun) for action in chain):
             kept.append(chain)
         else:
             dropped.append(chain)
     if not dropped:
         return plan
-    holds = tuple(hold for chain in dropped for hold in _not_in_plan_holds(chain))
+    holds = tuple(hold for chain in dropped for hold in _holds_for_unreviewed_actions(chain))
     held = {(hold.secret, hold.service) for hold in holds}
-    conditions = tuple(_with_not_in_plan_holds(condition, held) for condition in plan.conditions)
+    conditions = tuple(
+        _with_unreviewed_changes_held(condition, held) for condition in plan.conditions
+    )
     # The hold of a dropped switch would claim that the switch comes by itself.
-    others = (hold for hold in plan.holds if not _is_dropped_switch(hold, held))
+    others = (hold for hold in plan.holds if not _is_hold_for_unreviewed_switch(hold, held))
     return replace(
         plan,
         chains=tuple(kept),
@@ -98,11 +100,11 @@ def only_reviewed_changes(
     )
 
 
-def _is_dropped_switch(hold: Hold, held: Collection[tuple[str, str]]) -> bool:
+def _is_hold_for_unreviewed_switch(hold: Hold, held: Collection[tuple[str, str]]) -> bool:
     return hold.reason == Reason.ALIAS_SWITCHING and (hold.secret, hold.service) in held
 
 
-def _is_allowed(
+def _is_allowed_by_reviewed_plan(
     action: Action, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
 ) -> bool:
     match action:
@@ -116,11 +118,11 @@ def _is_allowed(
         case MintGeneration():
             return (ChangeKind.CREATE, action.docker_name) in reviewed.by_name
         case RollService():
-            return _may_roll(action, swarm, reviewed, begun)
+            return _may_update_service(action, swarm, reviewed, begun)
         case WakeUpdater():
             return action.service_id in reviewed.rolls
         case SwitchAlias():
-            return _may_switch(action, reviewed)
+            return _may_switch_alias(action, reviewed)
         case RemoveSecret():
             planned = reviewed.by_name.get((ChangeKind.REMOVE, action.docker_name))
             return planned is not None and planned.id == action.secret_id
@@ -130,7 +132,7 @@ def _is_allowed(
             return True
 
 
-def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
+def _may_switch_alias(action: SwitchAlias, reviewed: PlanFile) -> bool:
     """Return whether the reviewed plan file allows the switch of an alias.
 
     It does if it lists the switch itself, or if it creates or rolls out the version that the alias
@@ -145,7 +147,7 @@ def _may_switch(action: SwitchAlias, reviewed: PlanFile) -> bool:
     return any(to_name == name for roll in reviewed.rolls.values() for *_, to_name in roll.moves)
 
 
-def _may_roll(
+def _may_update_service(
     action: RollService, swarm: SwarmView, reviewed: PlanFile, begun: Collection[str]
 ) -> bool:
     planned = reviewed.rolls.get(action.service_id)
@@ -159,7 +161,7 @@ def _may_roll(
     return moves <= set(planned.moves) and (action.service_id in begun or index == planned.index)
 
 
-def _not_in_plan_holds(chain: Chain) -> Iterator[Hold]:
+def _holds_for_unreviewed_actions(chain: Chain) -> Iterator[Hold]:
     """Yield the holds that report actions which were dropped because nobody has reviewed them.
 
     Dropped removals and revocations get no hold.
@@ -176,7 +178,9 @@ def _not_in_plan_holds(chain: Chain) -> Iterator[Hold]:
                 )
 
 
-def _with_not_in_plan_holds(condition: Condition, held: Collection[tuple[str, str]]) -> Condition:
+def _with_unreviewed_changes_held(
+    condition: Condition, held: Collection[tuple[str, str]]
+) -> Condition:
     services = tuple(
         replace(service, state=State.HELD, reason=Reason.NOT_IN_PLAN, message=_NOT_IN_PLAN_MESSAGE)
         if (condition.name, service.name) in held

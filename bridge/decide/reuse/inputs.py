@@ -4,8 +4,8 @@ A change is of one of three kinds:
 
 - A Docker secret, service, task or configured secret has changed. ``LinkIndex`` follows those.
 - Another input about one secret or object has changed, such as its pause or its path in Vault.
-  ``changed_input_keys`` yields its key, and all that is linked to that key is decided again.
-- Anything else has changed, such as a node or a setting. Then ``needs_full_decision`` is true.
+  ``keys_of_changed_inputs`` yields its key, and all that is linked to that key is decided again.
+- Anything else has changed, such as a node or a setting. Then ``must_decide_all_secrets`` is true.
 
 A new field of ``SwarmView`` or ``Desired`` is of the last kind, which is slow but safe.
 """
@@ -22,7 +22,7 @@ from bridge.model.swarm.links import Key, changed_keys, docker_name_key, secret_
 from bridge.model.swarm.view import SwarmView
 
 
-def needs_full_decision(before: Context, after: Context) -> bool:
+def must_decide_all_secrets(before: Context, after: Context) -> bool:
     """Return whether all secrets must be decided again, since an input that they share has changed.
 
     Examples are a setting, a node, and the pause of all secrets.
@@ -50,7 +50,7 @@ def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
         secrets=(),
         services=(),
         tasks=(),
-        # ``_changed_in_swarm`` compares these.
+        # ``_keys_changed_in_swarm`` compares these.
         verdicts={},
         wishes={},
         pauses={},
@@ -86,18 +86,18 @@ def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
     )
 
 
-def changed_input_keys(before: Context, after: Context) -> Iterator[Key]:
+def keys_of_changed_inputs(before: Context, after: Context) -> Iterator[Key]:
     """Yield a key for each secret, path or swarm object whose inputs differ between two decisions.
 
     Examples are a secret's pause, Vault's answer for a path, and an entry in the memory. A key is
     the id or name by which the object's group is found.
     """
-    yield from _changed_in_swarm(before.swarm, after.swarm)
-    yield from _changed_in_vault(before, after)
-    yield from _changed_in_memory(before, after)
+    yield from _keys_changed_in_swarm(before.swarm, after.swarm)
+    yield from _keys_changed_in_vault(before, after)
+    yield from _keys_changed_in_memory(before, after)
 
 
-def _changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
+def _keys_changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
     # The entries of the state config, by secret name.
     yield from map(secret_key, changed_keys(before.verdicts, after.verdicts))
     yield from map(secret_key, changed_keys(before.wishes, after.wishes))
@@ -118,7 +118,7 @@ def _changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
             yield from former_ids ^ ids
 
 
-def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
+def _keys_changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
     yield from changed_keys(before.vault.generations, after.vault.generations)
     yield from changed_keys(before.world.refused_logins, after.world.refused_logins)
     if before.vault.former_roles != after.vault.former_roles:
@@ -137,7 +137,7 @@ def _changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
             yield secret_key(secret.name)
 
 
-def _changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
+def _keys_changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
     """Yield a key for each secret or swarm object whose entry in the memory has changed.
 
     Not every field of the memory needs comparing. A secret with a backoff, or with a version that

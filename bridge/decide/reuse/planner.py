@@ -16,14 +16,14 @@ from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import PlanWithSteps, decide_with_steps
-from bridge.decide.inputs.resolve import Resolved
+from bridge.decide.inputs.resolve import ResolvedConfiguration
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
 from bridge.decide.reuse.results import (
     SecretResult,
     ServiceDeadlines,
-    complete_shared_result,
     depends_on_whole_swarm,
+    extend_result_to_all_services,
     results_by_secret,
     service_deadlines,
 )
@@ -85,7 +85,7 @@ class IncrementalPlanner:
 
     def decide(
         self,
-        resolved: Resolved,
+        resolved: ResolvedConfiguration,
         world: World,
         memory: Memory,
         now: float,
@@ -100,12 +100,13 @@ class IncrementalPlanner:
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
-        keys = self._index_inputs(inputs)
-        if before is None or needs_full_decision(before, inputs):
-            self._decide_all(resolved, inputs)
+        keys = self._update_index_and_get_changed_keys(inputs)
+        if before is None or must_decide_all_secrets(before, inputs):
+            self._decide_all_secrets(resolved, inputs)
         else:
             keys.update(
-                changed_input_keys(before, inputs), self._due_keys(before, inputs, postpones)
+                keys_of_changed_inputs(before, inputs),
+                self._keys_due_for_new_decision(before, inputs, postpones),
             )
             self._decide_group(keys, resolved, inputs)
         if self._is_reusable:
@@ -114,7 +115,7 @@ class IncrementalPlanner:
 
     def next_memory(
         self,
-        resolved: Resolved,
+        resolved: ResolvedConfiguration,
         memory: Memory,
         world: World,
         outcomes: Iterable[Outcome],
@@ -129,17 +130,17 @@ class IncrementalPlanner:
             return memory
         group = self._group_of(keys)
         part, part_world = _inputs_of_group(resolved, world, group)
-        return _merge_group_memory(
+        return _merge_group_into_memory(
             next_memory(part, memory, part_world, outcomes, now), memory, group
         )
 
-    def input_ids_of(self, chains: Iterable[Chain]) -> set[str]:
+    def object_ids_that_actions_depend_on(self, chains: Iterable[Chain]) -> set[str]:
         """Return the ids of the services and Docker secrets on which these actions depend."""
-        return self._group_of(_keys_of(chains)).ids
+        return self._group_of(_keys_of_affected_objects(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
 
-    def _index_inputs(self, inputs: Context) -> set[Key]:
+    def _update_index_and_get_changed_keys(self, inputs: Context) -> set[Key]:
         """Update the index of links between secrets and services; return the keys that changed."""
         keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
@@ -148,7 +149,9 @@ class IncrementalPlanner:
             keys.update(map(service_key, self._queue))  # the order of the queue may have changed
         return keys | self._links.index_swarm(inputs.swarm)
 
-    def _due_keys(self, before: Context, inputs: Context, postpones: bool) -> Iterator[Key]:
+    def _keys_due_for_new_decision(
+        self, before: Context, inputs: Context, postpones: bool
+    ) -> Iterator[Key]:
         """Yield the keys of the secrets and services that need a new decision even if unchanged.
 
         For example, their cached result has expired, or they have a backoff or a pending request.
@@ -172,10 +175,10 @@ class IncrementalPlanner:
             yield from (secret_key(hold.secret) for hold in missing)
 
     def _group_of(self, keys: Iterable[Key]) -> LinkedObjects:
-        return self._links.group_of(keys, self._is_at_rest)
+        return self._links.group_of(keys, self._is_secret_synced_and_idle)
 
-    def _is_at_rest(self, secret: str) -> bool:
-        return secret in self._results and self._results[secret].is_at_rest
+    def _is_secret_synced_and_idle(self, secret: str) -> bool:
+        return secret in self._results and self._results[secret].is_synced_and_idle
 
     def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
         """Return the group plus, for each shared secret, one other service with a running task.
@@ -209,7 +212,7 @@ class IncrementalPlanner:
 
     # --- deciding ---------------------------------------------------------------------------------
 
-    def _decide_all(self, resolved: Resolved, inputs: Context) -> None:
+    def _decide_all_secrets(self, resolved: ResolvedConfiguration, inputs: Context) -> None:
         self._results.clear()
         self._service_deadlines.clear()
         self._rollouts.clear()
@@ -221,7 +224,9 @@ class IncrementalPlanner:
         if self._is_reusable:
             self._cache_results(decided, results_by_secret(decided))
 
-    def _decide_group(self, keys: set[Key], resolved: Resolved, inputs: Context) -> None:
+    def _decide_group(
+        self, keys: set[Key], resolved: ResolvedConfiguration, inputs: Context
+    ) -> None:
         if not keys:
             self.decided_count = 0
             return
@@ -236,11 +241,11 @@ class IncrementalPlanner:
             group = self._group_of((*group.keys, *(secret_key(s.name) for s in sample)))
             decided = _decide_for_group(resolved, inputs, group)
         if depends_on_whole_swarm(decided):
-            self._decide_all(resolved, inputs)
+            self._decide_all_secrets(resolved, inputs)
             return
 
         results = results_by_secret(decided)
-        if disturbed := self._complete_shared_results(results, group):
+        if disturbed := self._extend_results_to_all_services(results, group):
             self._decide_group(keys.union(map(secret_key, disturbed)), resolved, inputs)
             return
 
@@ -257,7 +262,7 @@ class IncrementalPlanner:
         self.decided_count = len(decided.versions.targets)
         self._plan = self._merge_with_cached_results(decided.plan, reused, inputs)
 
-    def _complete_shared_results(
+    def _extend_results_to_all_services(
         self, results: dict[str, SecretResult], group: LinkedObjects
     ) -> list[str]:
         """Extend ``results`` to the services outside the group that use the group's secrets.
@@ -271,7 +276,9 @@ class IncrementalPlanner:
         """
         disturbed = []
         for name in group.shared_secrets:
-            if result := complete_shared_result(results[name], self._results[name], group.services):
+            if result := extend_result_to_all_services(
+                results[name], self._results[name], group.services
+            ):
                 results[name] = result
             else:
                 disturbed.append(name)
@@ -291,7 +298,7 @@ class IncrementalPlanner:
                         name,
                     )
         # An update that names no secret must be decided again, too.
-        self._keys_to_decide_again = set(_service_ids(decided.plan.chains))
+        self._keys_to_decide_again = set(_ids_of_services_to_update(decided.plan.chains))
 
     def _merge_with_cached_results(
         self, plan: Plan, reused: Sequence[SecretResult], inputs: Context
@@ -299,7 +306,7 @@ class IncrementalPlanner:
         """Return the plan of a group, completed with the results of all other secrets."""
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
-        reports = _reports_of((*configured, *results.values()))
+        reports = _plan_from_secret_results((*configured, *results.values()))
         plan = _with_cached_results(plan, reused, self._service_deadlines.values())
         return replace(
             plan,
@@ -311,7 +318,7 @@ class IncrementalPlanner:
         )
 
 
-def _reports_of(results: Iterable[SecretResult]) -> Plan:
+def _plan_from_secret_results(results: Iterable[SecretResult]) -> Plan:
     """Combine the results of single secrets into a plan of their conditions, holds and notices.
 
     The plan's only actions are those that mirror new versions.
@@ -360,14 +367,16 @@ def _with_cached_results(
     )
 
 
-def _decide_for_group(resolved: Resolved, inputs: Context, group: LinkedObjects) -> PlanWithSteps:
+def _decide_for_group(
+    resolved: ResolvedConfiguration, inputs: Context, group: LinkedObjects
+) -> PlanWithSteps:
     part, world = _inputs_of_group(resolved, inputs.world, group)
     return decide_with_steps(part, world, inputs.memory, inputs.now)
 
 
 def _inputs_of_group(
-    resolved: Resolved, world: World, group: LinkedObjects
-) -> tuple[Resolved, World]:
+    resolved: ResolvedConfiguration, world: World, group: LinkedObjects
+) -> tuple[ResolvedConfiguration, World]:
     names = group.secrets
     secrets = [secret for secret in resolved.desired.secrets if secret.name in names]
     if shared := group.shared_secrets:
@@ -382,19 +391,19 @@ def _with_only_services(secret: DesiredSecret, services: Collection[str]) -> Des
     return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
 
 
-def _keys_of(chains: Iterable[Chain]) -> Iterator[Key]:
+def _keys_of_affected_objects(chains: Iterable[Chain]) -> Iterator[Key]:
     for chain in chains:
         for action in chain:
             yield from map(secret_key, affected_names(action)[0])
-        yield from _service_ids([chain])
+        yield from _ids_of_services_to_update([chain])
 
 
-def _service_ids(chains: Iterable[Chain]) -> Iterator[str]:
+def _ids_of_services_to_update(chains: Iterable[Chain]) -> Iterator[str]:
     for chain in chains:
         yield from (a.service_id for a in chain if isinstance(a, RollService | WakeUpdater))
 
 
-def _merge_group_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:
+def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:
     """Return the whole memory after a cycle that has decided only one group.
 
     The entries for the group's secrets and services come from ``part``, and all others from

@@ -60,8 +60,8 @@ class SecretResult:
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: When the result may change without any event; infinity if never.
         valid_until: The time from which the secret must be decided again, even without a change.
-        is_at_rest: Whether all its services have its newest version, which is good, and nothing is
-            due for it.
+        is_synced_and_idle: Whether all its services have its newest version, which is good, and
+            nothing is due for it.
     """
 
     condition: Condition | None = None
@@ -73,7 +73,7 @@ class SecretResult:
     is_rolling: bool = False
     wake_at: float = inf
     valid_until: float = inf
-    is_at_rest: bool = False
+    is_synced_and_idle: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +102,7 @@ def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
         return True  # what is missing is compared with the number of all secrets
     if any(request.do == RequestCommand.ADOPT for request in swarm.wishes.values()):
         return True  # it searches all hand-made Docker secrets
-    for rollout in _rollouts(decided):
+    for rollout in _service_rollouts(decided):
         is_due = any(binding.swap for binding in rollout.bindings.values())
         if is_due and is_bridge_service(rollout.service, decided.context):
             return True  # the bridge's own service comes after all others
@@ -114,18 +114,18 @@ def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
 
     Holds that apply to all secrets are under the empty name.
     """
-    results = _reports_by_secret(decided)
+    results = _split_plan_by_secret(decided)
     now = decided.context.now
-    for name, at in _wakeups(decided):
+    for name, at in _wakeup_times_by_secret(decided):
         if at > now:
             results[name].wake_at = min(results[name].wake_at, at)
         if at >= now:
             results[name].valid_until = min(results[name].valid_until, at)
-    for name in _secrets_not_reusable(decided):
+    for name in _secrets_to_decide_every_cycle(decided):
         results[name].valid_until = NOT_REUSABLE
     for target in decided.versions.targets:
         result = results[target.secret.name]
-        result.is_at_rest = _is_at_rest(target, result)
+        result.is_synced_and_idle = _is_secret_synced_and_idle(target, result)
     return dict(results)
 
 
@@ -135,18 +135,18 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
     The result is keyed by service name. Services whose decision never expires are left out.
     """
     context, times = decided.context, {}
-    for rollout in set(_rollouts(decided)):
+    for rollout in set(_service_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
         valid_until = NOT_REUSABLE
-        if _is_rollout_reusable(rollout, context):
-            deadlines = (*rollout.wake, *_recent_task_deadlines(rollout))
+        if _may_reuse_service_decision(rollout, context):
+            deadlines = (*rollout.wake, *_times_when_tasks_stop_being_recent(rollout))
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
             times[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
     return times
 
 
-def complete_shared_result(
+def extend_result_to_all_services(
     partial: SecretResult, earlier: SecretResult, services: Collection[str]
 ) -> SecretResult | None:
     """Extend the decision about a secret from some of its services to all of them, if possible.
@@ -163,7 +163,9 @@ def complete_shared_result(
     if partial.condition is None or earlier.condition is None:
         return None
     before = [each for each in earlier.condition.services if each.name in services]
-    if _without_progress(before) != _without_progress(partial.condition.services):
+    if _without_task_counts_and_phase(before) != _without_task_counts_and_phase(
+        partial.condition.services
+    ):
         return None
     # The time of the latest change may be that of another service.
     condition = replace(
@@ -178,7 +180,7 @@ def complete_shared_result(
     return replace(earlier, condition=replace(condition, services=merged))
 
 
-def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
+def _without_task_counts_and_phase(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
     """Return services' conditions without their task counts and rollout phase, for comparing.
 
     The rollout of another secret changes those two fields as well, so they must not count.
@@ -186,7 +188,7 @@ def _without_progress(services: Iterable[ServiceCondition]) -> list[ServiceCondi
     return [replace(service, tasks=None, phase=None) for service in services]
 
 
-def _is_at_rest(target: SecretTarget, result: SecretResult) -> bool:
+def _is_secret_synced_and_idle(target: SecretTarget, result: SecretResult) -> bool:
     if target.secret.leased or target.create or not target.mirrors:
         return False
     newest = target.mirrors[0]
@@ -198,7 +200,7 @@ def _is_at_rest(target: SecretTarget, result: SecretResult) -> bool:
     return condition is not None and condition.state == State.SYNCED and not condition.hand_made
 
 
-def _reports_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResult]:
+def _split_plan_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResult]:
     plan = decided.plan
     results: defaultdict[str, SecretResult] = defaultdict(SecretResult)
     for condition in plan.conditions:
@@ -211,26 +213,26 @@ def _reports_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResult]
         results[notice.secret].notices += (notice,)
     for chain in plan.chains:
         if only_mirrors(chain):
-            results[_secret_of(chain)].creations += (chain,)
+            results[_affected_secret_name(chain)].creations += (chain,)
         elif may_be_postponed(chain):
-            results[_secret_of(chain)].postponed += (chain,)
+            results[_affected_secret_name(chain)].postponed += (chain,)
     for version in decided.context.own_versions:
         if version.id in plan.unconfirmed:
             results[version.secret].unconfirmed |= {version.id}
     return results
 
 
-def _secret_of(chain: Chain) -> str:
+def _affected_secret_name(chain: Chain) -> str:
     [name], _ = affected_names(chain[0])
     return name
 
 
-def _rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
+def _service_rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
     for users in decided.services.users.values():
         yield from users
 
 
-def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
+def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
     """Yield ``(secret name, time)`` for each time at which a secret must be decided again."""
     context = decided.context
     wakeups = list(decided.decision.wake_by_secret)
@@ -239,7 +241,9 @@ def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
 
     # A time that names no secret, such as that of the next window, may concern any of them.
     unassigned = set(decided.decision.wake).difference(at for _, at in wakeups)
-    unassigned.difference_update(at for rollout in _rollouts(decided) for at in rollout.wake)
+    unassigned.difference_update(
+        at for rollout in _service_rollouts(decided) for at in rollout.wake
+    )
     for condition in decided.plan.conditions:
         yield from ((condition.name, at) for at in unassigned)
     for target in decided.versions.targets:
@@ -247,7 +251,7 @@ def _wakeups(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
             yield target.secret.name, age.overdue_at
 
 
-def _recent_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
+def _times_when_tasks_stop_being_recent(rollout: ServiceRollout) -> Iterator[float]:
     """Yield the times at which the service's tasks stop counting as recently started or failed.
 
     No rule asks for a cycle at these times. The decision about the service may change then, though,
@@ -258,7 +262,7 @@ def _recent_task_deadlines(rollout: ServiceRollout) -> Iterator[float]:
             yield from (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
 
 
-def _secrets_not_reusable(decided: PlanWithSteps) -> Iterator[str]:
+def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
     """Yield the names of the secrets that must be decided in every cycle.
 
     Their result may change as time passes, or when an unrelated secret changes.
@@ -269,7 +273,7 @@ def _secrets_not_reusable(decided: PlanWithSteps) -> Iterator[str]:
         # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
-        if _is_vault_state_unsettled(target):
+        if _may_vault_state_change_soon(target):
             yield target.secret.name
     for name, versions in context.unconfigured_versions.items():
         if any(version.leased for version in versions):
@@ -288,7 +292,7 @@ def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
             yield hold.secret
 
 
-def _is_vault_state_unsettled(target: SecretTarget) -> bool:
+def _may_vault_state_change_soon(target: SecretTarget) -> bool:
     """Return whether a secret's state in Vault may soon change, so that its result is not reused.
 
     That is so if Vault's answer is unusable or needs a second read, or if a credential is being
@@ -302,7 +306,7 @@ def _is_vault_state_unsettled(target: SecretTarget) -> bool:
     return len(valid) > 1
 
 
-def _is_rollout_reusable(rollout: ServiceRollout, context: Context) -> bool:
+def _may_reuse_service_decision(rollout: ServiceRollout, context: Context) -> bool:
     status = rollout.status
     if (
         status.phase not in (Phase.IDLE, Phase.DEFERRED)

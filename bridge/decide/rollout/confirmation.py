@@ -18,15 +18,15 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.decision import EMPTY_DECISION, Decision, independent_chains
+from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import (
-    exits_excused_by_guess,
+    must_wait_until_version_is_confirmed,
+    runs_assumed_to_be_worker_runs,
     steps_to_declare_kind,
-    unconfirmed_blocks_wait,
 )
 from bridge.decide.versions.target import SecretTarget
-from bridge.decide.versions.use import must_delay_success
+from bridge.decide.versions.use import may_be_in_crash_loop
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.actions import Annotate
@@ -34,7 +34,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.unconfirmed import UnconfirmedServices
-from bridge.model.swarm.presumed_kind import kind_unknown_until, owes_a_proof
+from bridge.model.swarm.presumed_kind import has_yet_to_confirm_version, kind_unknown_until
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
@@ -51,9 +51,9 @@ def services_blocking_confirmation(
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
         name, now = rollout.service.name, rollout.context.now
-        if owes_a_proof(rollout.service, version, rollout.context.swarm):
+        if has_yet_to_confirm_version(rollout.service, version, rollout.context.swarm):
             names.add(name)  # a new version settles nothing, even together with a `kind`
-        if now < _kind_settled_at(rollout, version):
+        if now < _time_when_service_kind_is_known(rollout, version):
             # A service at 0 that owes no proof leaves the others' proof standing.
             if rollout.service.desired_tasks:
                 names.add(name)
@@ -62,7 +62,7 @@ def services_blocking_confirmation(
     return frozenset(names)
 
 
-def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+def _time_when_service_kind_is_known(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when the service's tasks will have shown whether it is a server or a worker.
 
     Return 0 if its kind is not in doubt.
@@ -75,12 +75,14 @@ def _kind_settled_at(rollout: ServiceRollout, version: SecretVersion) -> float:
         return 0.0
 
     # It has a health check or a port, but may still have been guessed to be a worker.
-    runs = exits_excused_by_guess(service, context.swarm, [version.id])
-    is_labelled = version.is_unconfirmed_by(service.name)
+    runs = runs_assumed_to_be_worker_runs(service, context.swarm, [version.id])
+    is_labelled = version.awaits_confirmation_from(service.name)
     if not (runs or is_labelled):
         return 0.0
     longest = max((run.seconds for run in runs), default=0.0)
-    outlasted_at = _up_since(rollout, version) + max(RECENT_FAILURE_SECONDS, 2 * longest)
+    outlasted_at = _oldest_running_task_started_at(rollout, version) + max(
+        RECENT_FAILURE_SECONDS, 2 * longest
+    )
     if is_labelled or not version.is_rollout_complete:
         return outlasted_at
     # Old exits stay in the history, and must not put the kind in doubt again at each deploy.
@@ -95,9 +97,9 @@ def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float
     an operator declares the service a server: its exits with 0 then count as failures.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
-    if not _rests_on(rollout, version):
+    if not _has_version_with_no_change_pending(rollout, version):
         return inf
-    if rollout.status.unhealthy or must_delay_success(version, context.swarm, context.now):
+    if rollout.status.unhealthy or may_be_in_crash_loop(version, context.swarm, context.now):
         return inf
     tasks = [task for task in history.tasks if version.id in task.secret_ids]
     if service.is_job:
@@ -109,10 +111,10 @@ def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float
     if service.restart_delay >= RECENT_FAILURE_SECONDS and not service.is_server:
         return inf  # a timer's run may fail at its very end
     # Any shorter life may be about to end as those before it did, which a deploy may have erased.
-    return _up_since(rollout, version) + RECENT_FAILURE_SECONDS
+    return _oldest_running_task_started_at(rollout, version) + RECENT_FAILURE_SECONDS
 
 
-def _rests_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_version_with_no_change_pending(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has finished its rollout to a version, and is not about to leave it.
 
     An operator may declare the service's `kind` and write a corrected value at the same time. The
@@ -124,13 +126,13 @@ def _rests_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return version.id in service.secret_ids and not version.is_rolling_to(service.id)
 
 
-def _up_since(rollout: ServiceRollout, version: SecretVersion) -> float:
+def _oldest_running_task_started_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return the start of the oldest task that runs a version; infinity without one."""
     running = (task for task in rollout.observed.tasks if task.running and not task.lost)
     return min((task.seen for task in running if version.id in task.secret_ids), default=inf)
 
 
-def withhold_confirmation(
+def plan_unconfirmed_labels_and_holds(
     target: SecretTarget,
     rollouts: Sequence[ServiceRollout],
     context: Context,
@@ -160,17 +162,17 @@ def withhold_confirmation(
         versions[version.id] = version
         if binding.swap or version.is_rolling_to(rollout.service.id):
             continue  # the rollout's own status is more informative than this hold
-        if awaited := _pending_confirmation(rollout, version):
+        if awaited := _explain_why_version_is_unconfirmed(rollout, version):
             ends_at, message, steps = awaited
             holds.append(binding.make_hold(Reason.KIND_UNKNOWN, message, steps=steps))
             if ends_at < inf:
                 wake.append(ends_at)
     others = (version for version in versions.values() if version.id not in written)
     marks = (mark for version in others for mark in _update_unconfirmed_label(version, rollouts))
-    return Decision(chains=independent_chains(*marks), holds=tuple(holds), wake=tuple(wake))
+    return Decision(chains=each_action_in_own_chain(*marks), holds=tuple(holds), wake=tuple(wake))
 
 
-def _pending_confirmation(
+def _explain_why_version_is_unconfirmed(
     rollout: ServiceRollout, version: SecretVersion
 ) -> tuple[float, str, Steps] | None:
     """Return how long and why the service keeps the version from being confirmed.
@@ -180,9 +182,9 @@ def _pending_confirmation(
     """
     service, now = rollout.service, rollout.context.now
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
-    is_labelled = version.is_unconfirmed_by(service.name)
+    is_labelled = version.awaits_confirmation_from(service.name)
     unproved = f"its tasks have exited with 0, and none has confirmed {version.docker_name} since"
-    ends_at = _kind_settled_at(rollout, version)
+    ends_at = _time_when_service_kind_is_known(rollout, version)
     if now < ends_at:
         message = (
             f"its tasks exit with 0. That does not confirm {version.docker_name}, since it may be a"
@@ -190,7 +192,7 @@ def _pending_confirmation(
         )
         as_worker, as_server = steps_to_declare_kind(service.name)
         steps: Steps = (read_log, replace(as_worker, then=True), as_server, deploy)
-        if not _has_exited_on(rollout, version) and ends_at < inf:
+        if not _has_task_exited_with_0_on_version(rollout, version) and ends_at < inf:
             message = f"{unproved}. Its task does so by staying up until {timestamp(ends_at)}"
     elif is_labelled and now < (ends_at := _proof_complete_at(rollout, version)):
         message, steps = unproved, (read_log,)
@@ -206,7 +208,7 @@ def _pending_confirmation(
     return inf, f"{unproved}. It is scaled to 0, which proves nothing", (scale_up,)
 
 
-def _has_exited_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_task_exited_with_0_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(t.exited_with_0 and version.id in t.secret_ids for t in rollout.observed.tasks)
 
 
@@ -220,7 +222,7 @@ def _holds_for_removed_services(
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
-        if version.unconfirmed is None or not unconfirmed_blocks_wait(version, swarm):
+        if version.unconfirmed is None or not must_wait_until_version_is_confirmed(version, swarm):
             continue
         message = (
             f"its tasks exited with 0, and it was removed or lost the secret before one confirmed"

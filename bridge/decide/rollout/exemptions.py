@@ -56,7 +56,7 @@ class Gate(Enum):
 _GateExemptions = Mapping[Urgency | SpecDamage, Callable[[Binding], bool]]
 
 
-def _always(_: Binding) -> bool:
+def _is_always_exempt(_: Binding) -> bool:
     return True
 
 
@@ -64,7 +64,7 @@ def _is_repair(binding: Binding) -> bool:
     return binding.is_repair
 
 
-def _is_repair_or_last_resort(binding: Binding) -> bool:
+def _is_repair_or_restores_lost_file(binding: Binding) -> bool:
     """Return whether the change is a repair, or gives the service a file that it has lost.
 
     Without a good version, even an unproven version is better than no file. A service on a retired
@@ -73,7 +73,7 @@ def _is_repair_or_last_resort(binding: Binding) -> bool:
     return binding.is_repair or binding.has_lost_file
 
 
-def _is_first_or_requested_try(binding: Binding) -> bool:
+def _is_first_or_requested_credential(binding: Binding) -> bool:
     """Return whether the wanted credential is a first attempt, or one that an operator requested.
 
     Otherwise the bridge issued it by itself, after an earlier credential had failed. It may well
@@ -85,13 +85,13 @@ def _is_first_or_requested_try(binding: Binding) -> bool:
     return bool(is_requested or not is_retry)
 
 
-_ROLLBACK: _GateExemptions = {Urgency.ROLLBACK: _always}
-_EXPIRING: _GateExemptions = {Urgency.EXPIRING: _always}
-_OUTAGE: _GateExemptions = {Urgency.OUTAGE: _always}
+_ROLLBACK: _GateExemptions = {Urgency.ROLLBACK: _is_always_exempt}
+_EXPIRING: _GateExemptions = {Urgency.EXPIRING: _is_always_exempt}
+_OUTAGE: _GateExemptions = {Urgency.OUTAGE: _is_always_exempt}
 _REPAIRS: _GateExemptions = dict.fromkeys(SpecDamage, _is_repair)
 _LOST_FILES: _GateExemptions = {
-    SpecDamage.MISSING_FILE: _is_repair_or_last_resort,
-    SpecDamage.REMOVED_SECRET: _always,
+    SpecDamage.MISSING_FILE: _is_repair_or_restores_lost_file,
+    SpecDamage.REMOVED_SECRET: _is_always_exempt,
 }
 
 EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
@@ -106,7 +106,7 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.ENDED: _always,
+        Urgency.ENDED: _is_always_exempt,
     },
     Gate.SETTLE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS, **_LOST_FILES},
     # These gates distrust the new version itself, so even a lost file is no reason to use it.
@@ -119,8 +119,8 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.ENDED: _always,
-        Urgency.LEAKED: _always,
+        Urgency.ENDED: _is_always_exempt,
+        Urgency.LEAKED: _is_always_exempt,
     },
     Gate.VAULT_DOWN: {**_ROLLBACK, **_REPAIRS},
     Gate.STUCK_UPDATE: {**_EXPIRING, **_REPAIRS, **_LOST_FILES},
@@ -129,8 +129,8 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.ENDED: _always,
-        Urgency.LEAKED: _always,
+        Urgency.ENDED: _is_always_exempt,
+        Urgency.LEAKED: _is_always_exempt,
     },
     Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
     Gate.BAKE: {
@@ -139,31 +139,35 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.LEAKED: _is_first_or_requested_try,
+        Urgency.LEAKED: _is_first_or_requested_credential,
     },
     Gate.ALIAS_SWITCH: {
         **_ROLLBACK,
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,
-        Urgency.LEAKED: _always,
+        Urgency.LEAKED: _is_always_exempt,
     },
     # An update that leaves a dead credential or a broken spec in place is bound to fail (I17).
     Gate.TURN: {
         **_ROLLBACK,
         **_REPAIRS,
-        Urgency.ENDED: _always,
-        SpecDamage.REMOVED_SECRET: _always,
+        Urgency.ENDED: _is_always_exempt,
+        SpecDamage.REMOVED_SECRET: _is_always_exempt,
     },
-    Gate.SOLO_UPDATE: {**_REPAIRS, SpecDamage.REMOVED_SECRET: _always},
+    Gate.SOLO_UPDATE: {**_REPAIRS, SpecDamage.REMOVED_SECRET: _is_always_exempt},
     # The service may never recover without the suspect.
     Gate.HEALTH: {
         **_OUTAGE,
         **_EXPIRING,
-        Urgency.ENDED: _always,
-        SpecDamage.REMOVED_SECRET: _always,
+        Urgency.ENDED: _is_always_exempt,
+        SpecDamage.REMOVED_SECRET: _is_always_exempt,
     },
-    Gate.NEXT_TRY: {**_EXPIRING, Urgency.ENDED: _always, SpecDamage.REMOVED_SECRET: _always},
+    Gate.NEXT_TRY: {
+        **_EXPIRING,
+        Urgency.ENDED: _is_always_exempt,
+        SpecDamage.REMOVED_SECRET: _is_always_exempt,
+    },
 }
 """For each gate, the urgencies that pass it, each with a condition; other changes are held."""
 

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.context import Context, backoff_hold, backoff_of
+from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.admitting.waves import waves_for
-from bridge.decide.rollout.judging.records import records_before_update
+from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
 from bridge.model.configuration.desired import wave_of
-from bridge.model.cycle.actions import Chain, RollService, service_id_in_key
+from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
@@ -34,11 +34,11 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     Each update is a chain of actions, which writes the rollout records and then updates the
     service.
     """
-    in_flight = _ids_in_flight(rollouts, context)
-    repairs = _ids_under_repair(in_flight, rollouts)
+    in_flight = _service_ids_in_flight(rollouts, context)
+    repairs = _service_ids_under_repair(in_flight, rollouts)
     limit = _in_flight_limit(rollouts, context)
-    own, earlier = _own_service_and_predecessors(rollouts, context)
-    awaited = _services_before_own(own, earlier, context)
+    own, earlier = _bridge_service_and_those_due_before_it(rollouts, context)
+    awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
 
@@ -47,7 +47,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
         if rollout is own and awaited:
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
         else:
-            why = _why_max_in_flight_holds(
+            why = _why_waiting_for_max_in_flight(
                 rollout, repairs if _needs_repair(rollout) else in_flight, limit
             )
             if why and rollout.service.id not in in_flight:
@@ -56,7 +56,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             rollout.defer_changes(
                 b.make_hold(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready
             )
-        elif chain := _update_chain(rollout):
+        elif chain := _actions_to_update_service(rollout):
             chains.append(chain)
             in_flight.add(rollout.service.id)
             if _needs_repair(rollout):
@@ -64,18 +64,18 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     return tuple(chains)
 
 
-def _services_before_own(
+def _services_to_update_before_bridge(
     own: ServiceRollout | None, earlier: Sequence[ServiceRollout], context: Context
 ) -> list[str]:
     """Return the names of the services that must be updated before the bridge's own service.
 
     A service is left out if its update is being retried with backoff.
     """
-    refused = set(map(service_id_in_key, context.memory.backoffs))
+    refused = set(map(service_id_in_backoff_key, context.memory.backoffs))
     return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
 
 
-def _ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
+def _service_ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
     in_flight = (rollout for rollout in rollouts if rollout.service.id in ids)
     return {
         r.service.id for r in in_flight if _is_under_repair(r) or _is_replacing_leaked_credential(r)
@@ -133,18 +133,20 @@ def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> in
     which that percentage is taken.
     """
     concerned = (
-        list(filter(_counts_towards_percentage, rollouts)) if context.rollout.part_in_flight else []
+        list(filter(_counts_towards_max_in_flight_percentage, rollouts))
+        if context.rollout.part_in_flight
+        else []
     )
     for rollout in concerned:
         rollout.counts_towards_limits = True
     return context.rollout.max_services_in_flight(len(concerned))
 
 
-def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
+def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
     """Return the ids of the services that count towards ``max_in_flight``."""
     # An update whose answer was lost may still take effect (I13).
     unanswered = {
-        service_id_in_key(key)
+        service_id_in_backoff_key(key)
         for key, backoff in context.memory.backoffs.items()
         if backoff.unknown and context.now < backoff.until + LOST_WRITE_WINDOW
     }
@@ -159,7 +161,7 @@ def _ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[
     return in_flight
 
 
-def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
+def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
     """Return whether a percentage in ``max_in_flight`` is taken of this service, among others.
 
     That is so if the service needs an update, or if its version is still being rolled out.
@@ -177,7 +179,7 @@ def _counts_towards_percentage(rollout: ServiceRollout) -> bool:
     return False
 
 
-def _own_service_and_predecessors(
+def _bridge_service_and_those_due_before_it(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
     """Return the bridge's own Swarm service, and the services to update before it.
@@ -191,10 +193,10 @@ def _own_service_and_predecessors(
     if own is None or own.rolls_back:
         return None, []
     since = max(binding.wanted.created for binding in own.ready if binding.wanted)
-    return own, [rollout for rollout in rollouts if _gets_version_created_by(rollout, since)]
+    return own, [rollout for rollout in rollouts if _gets_version_no_newer_than(rollout, since)]
 
 
-def _gets_version_created_by(rollout: ServiceRollout, at: float) -> bool:
+def _gets_version_no_newer_than(rollout: ServiceRollout, at: float) -> bool:
     """Return whether the service is getting a version that was created no later than ``at``.
 
     A version that the service is ready to get counts too.
@@ -217,12 +219,12 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
     return not rollout.rolls_back, is_intact, rollout not in first, wave, has_tasks
 
 
-def _why_max_in_flight_holds(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
+def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
     """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
     if rollout.frees_alias:
         return ""  # all services leave the alias in one cycle
     message = f"waiting for other services to finish, since max_in_flight is {limit}"
-    if _has_no_task_to_lose(rollout):
+    if _has_no_working_task(rollout):
         return ""
     if rollout.rolls_back and rollout.status.lacks_tasks:
         return ""  # a service that has lost tasks is rolled back at once
@@ -235,7 +237,7 @@ def _why_max_in_flight_holds(rollout: ServiceRollout, in_flight: set[str], limit
     return message if len(in_flight) >= limit else ""
 
 
-def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
+def _has_no_working_task(rollout: ServiceRollout) -> bool:
     """Return whether the service is down, even if its tasks have only exited with 0.
 
     The answer only affects the order of updates, and neither confirms nor blames a version. So it
@@ -250,7 +252,7 @@ def _has_no_task_to_lose(rollout: ServiceRollout) -> bool:
     return rollout.status.unhealthy and any(task.exited_with_0 for task in tasks)
 
 
-def _update_chain(rollout: ServiceRollout) -> Chain:
+def _actions_to_update_service(rollout: ServiceRollout) -> Chain:
     """Return the actions that write the rollout records, and then update the service.
 
     One update carries all the ready changes. If an earlier attempt has failed and its backoff has
@@ -273,14 +275,14 @@ def _update_chain(rollout: ServiceRollout) -> Chain:
         scales_to_zero=scales_to_zero,
     )
     if backoff := backoff_of(action, rollout.context):
-        rollout.hold_change(backoff_hold(rollout.ready[0].name, service.name, backoff))
+        rollout.hold_change(hold_for_backoff(rollout.ready[0].name, service.name, backoff))
         return ()
     verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
     for swap in action.swaps:
         destination = swap.new_docker_names or f"a spec without {swap.secret}"
         message = f"{verb} to {destination}"
         rollout.report(swap.secret, State.ROLLING, reason, message, rank=Rank.UPDATE_SENT)
-    return (*records_before_update(rollout), action)
+    return (*label_writes_before_update(rollout), action)
 
 
 def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
@@ -292,7 +294,7 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
         return Reason.GOING_BACK, f"its version {what}: {why}"
     if ready[0].alone:
         return Reason.TRIED_ALONE, "its failure may have had another cause, so it is tried alone"
-    return _repair_reason(rollout) or _forward_reason(rollout)
+    return _repair_reason(rollout) or _reason_to_roll_forward(rollout)
 
 
 def _repair_reason(rollout: ServiceRollout) -> tuple[Reason, str] | None:
@@ -303,7 +305,7 @@ def _repair_reason(rollout: ServiceRollout) -> tuple[Reason, str] | None:
     return None
 
 
-def _forward_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
+def _reason_to_roll_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
     service_id = rollout.service.id
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
     if not moves:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.services.observed import ServiceObservation
 from bridge.model.advice.step import (
@@ -41,7 +41,7 @@ class ServiceRollout:
         reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have
             reverted; they get no update in this cycle. Written within ``assess_service``.
         cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
-            by ``judge_undone_by_deploy``, within ``assess_service``.
+            by ``judge_rollouts_undone_by_deploy``, within ``assess_service``.
         frees_alias: Whether the update takes the service off an alias, in the same cycle as all
             other services, so that the alias can be switched. Written by
             ``coordinate_alias_switch``.
@@ -58,7 +58,7 @@ class ServiceRollout:
             ``judging.records``, within ``assess_service``.
         holds: Added by every step, mostly through ``hold_rollout`` and ``defer_changes``.
         notices: Added by ``assess_service`` for file fields and templates, and by ``admit_changes``
-            and ``hold_later_waves`` through ``add_override_notice``.
+            and ``hold_later_waves`` through ``add_notice_if_expiry_overrides_hold``.
         wake: The times at which the decision may change without an event. Added by any step.
         findings: By the secret's name. Every step adds its own, and none changes another's.
         conditions: A view of each secret's top-ranked finding, for programs.
@@ -117,17 +117,17 @@ class ServiceRollout:
     def has_stayed_up(self) -> bool:
         """Whether all desired tasks have run long enough to count as stable.
 
-        That takes ``TaskHistory.steady_after`` seconds. A later failure is a new failure, and no
-        longer part of an earlier crash loop.
+        That takes ``TaskHistory.seconds_until_task_is_steady`` seconds. A later failure is a new
+        failure, and no longer part of an earlier crash loop.
         """
         return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
 
     def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
         """Return whether at least ``count`` of the tasks have run long enough to count as stable.
 
-        That takes ``TaskHistory.steady_after`` seconds. A worker's tasks exit sooner, so it is
-        enough that no run has failed in that time and no task is missing. Return False if the
-        service has failed its verification.
+        That takes ``TaskHistory.seconds_until_task_is_steady`` seconds. A worker's tasks exit
+        sooner, so it is enough that no run has failed in that time and no task is missing. Return
+        False if the service has failed its verification.
         """
         history, now = self.history, self.context.now
         if self.observed.refuted:
@@ -137,12 +137,14 @@ class ServiceRollout:
             return sum(task.id in ids for task in history.steady_tasks(now)) >= count
         # No task of a worker gets old.
         has_failed = any(
-            history.tasks_with_outcome(FAILED_RUN_OUTCOMES, after=now - history.steady_after)
+            history.tasks_with_outcome(
+                FAILED_RUN_OUTCOMES, after=now - history.seconds_until_task_is_steady
+            )
         )
         return not (has_failed or self.status.lacks_tasks)
 
     @property
-    def lacks_tasks_outside_update(self) -> bool:
+    def lacks_tasks_while_not_updating(self) -> bool:
         """Whether tasks are missing, although no rollout or update is under way.
 
         This is never so for a job.
@@ -154,7 +156,7 @@ class ServiceRollout:
         )
         return self.status.lacks_tasks and not excused
 
-    unhealthy = lacks_tasks_outside_update  # released name
+    unhealthy = lacks_tasks_while_not_updating  # released name
 
     @property
     def is_scaling_up(self) -> bool:
@@ -193,7 +195,7 @@ class ServiceRollout:
         return any(binding.is_rollback for binding in self.ready)
 
     @property
-    def overdue_at(self) -> float:
+    def update_overdue_at(self) -> float:
         """The time at which the service's latest update has outlasted ``rollout.timeout``."""
         service, context = self.service, self.context
         # ``update_started`` is by the engine's clock, so count from when this process first saw it.
@@ -202,10 +204,12 @@ class ServiceRollout:
         )
         return first_seen + context.rollout.timeout
 
+    overdue_at = update_overdue_at  # released name
+
     @property
     def decision(self) -> Decision:
         """The labels, holds, notices and wakeups for the service; its update is not included."""
-        chains, holds = independent_chains(*self.notes, self.wake_updater), tuple(self.holds)
+        chains, holds = each_action_in_own_chain(*self.notes, self.wake_updater), tuple(self.holds)
         wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
         return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
 
@@ -214,7 +218,9 @@ class ServiceRollout:
 
         No Swarm event announces that moment.
         """
-        self.wake += [task.seen + self.history.steady_after for task in tasks if task.running]
+        self.wake += [
+            task.seen + self.history.seconds_until_task_is_steady for task in tasks if task.running
+        ]
 
     def add_finding(self, finding: StatusFinding) -> None:
         """Add a finding on the service."""
@@ -235,7 +241,7 @@ class ServiceRollout:
         Without ``rank``, the finding's rank follows from its state and reason.
         """
         finding = StatusFinding(
-            rank=rank or _usual_rank(state, reason),
+            rank=rank or _default_rank_of_finding(state, reason),
             secret=secret,
             service=self.service.name,
             state=state,
@@ -245,7 +251,7 @@ class ServiceRollout:
         )
         self.add_finding(finding)
 
-    def failure_on(self, secret: str) -> StatusFinding | None:
+    def top_failure_for_secret(self, secret: str) -> StatusFinding | None:
         """Return the top-ranked ``DEGRADED`` finding about a secret; None without any."""
         failures = [each for each in self.findings[secret] if each.state == State.DEGRADED]
         return top_ranked(failures) if failures else None
@@ -267,18 +273,18 @@ class ServiceRollout:
     def hold_change(self, hold: Hold) -> None:
         """Add and report a hold on the next update."""
         self.holds.append(hold)
-        if not self._is_down_during(hold):
+        if not self._may_be_down_during_hold(hold):
             self.add_finding(hold.as_finding(Rank.CHANGE_HELD))
             return
         self.add_finding(hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN))
-        failure = self.failure_on(hold.secret)
+        failure = self.top_failure_for_secret(hold.secret)
         if failure and self.service.is_job and not hold.waits:
             message = f"{failure.message}; {hold.message}"
             self.report(
                 hold.secret, State.DEGRADED, hold.reason, message, rank=Rank.FAILING_JOB_HELD
             )
 
-    def _is_down_during(self, hold: Hold) -> bool:
+    def _may_be_down_during_hold(self, hold: Hold) -> bool:
         """Return whether the service lacks tasks, or may fail while the hold lasts."""
         if self.status.lacks_tasks:
             return True
@@ -308,7 +314,7 @@ class ServiceRollout:
 
     defer = defer_changes  # released name
 
-    def add_override_notice(self, binding: Binding, despite: str) -> None:
+    def add_notice_if_expiry_overrides_hold(self, binding: Binding, despite: str) -> None:
         """Add a notice that an expiring credential is replaced despite a hold.
 
         ``despite`` describes the hold. A change that is urgent for another reason gets no notice.
@@ -318,20 +324,20 @@ class ServiceRollout:
         message = f"{binding.expiry_reason}, so it is rolled though {despite}"
         self.notices.append(binding.make_hold(Reason.FORCED_BY_EXPIRY, message))
 
-    add_forced_notice = add_override_notice  # released name
+    add_forced_notice = add_notice_if_expiry_overrides_hold  # released name
 
     def forces(self, binding: Binding, despite: str) -> bool:
         """Return whether the change overrides a hold because the credential is expiring.
 
         If so, also add a notice, in which ``despite`` describes the hold. Kept for external
         programs. The bridge itself calls ``is_exempt_from``, which changes nothing, and then
-        ``add_override_notice``.
+        ``add_notice_if_expiry_overrides_hold``.
         """
-        self.add_override_notice(binding, despite)
+        self.add_notice_if_expiry_overrides_hold(binding, despite)
         return binding.is_expiring
 
 
-def _usual_rank(state: State, reason: Reason) -> Rank:
+def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
     if state == State.SYNCED:
         return Rank.REMARK
     if state == State.ROLLING:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains, merge_decisions
+from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.rollout.admitting.admission import admit_changes
 from bridge.decide.rollout.admitting.deploys import coordinate_alias_switch
 from bridge.decide.rollout.admitting.waves import hold_later_waves
@@ -15,21 +15,21 @@ from bridge.decide.rollout.assessing.status import assess_service
 from bridge.decide.rollout.binding.bindings import (
     Binding,
     bindings_by_service,
-    fallback_rollback,
     hold_conflicting_files,
+    rollback_if_newer_version_is_held,
 )
 from bridge.decide.rollout.binding.vault_service import (
     hold_vault_service_after_seal,
-    record_vault_seals,
+    label_versions_that_sealed_vault,
 )
 from bridge.decide.rollout.reporting.conditions import (
     report_crash_loop,
-    report_down,
+    report_service_down,
     report_swarm_gave_up,
 )
 from bridge.decide.rollout.reporting.file_fields import (
     answer_file_field_requests,
-    open_file_field_requests,
+    pending_requests_to_apply_file_fields,
 )
 from bridge.decide.rollout.reporting.unrepaired import (
     hold_if_spec_has_removed_secret,
@@ -77,11 +77,11 @@ def plan_rollouts(
     Args:
         requested: Names of the secrets for which this cycle carries out an operator's request.
     """
-    fields = open_file_field_requests(targets, context)
+    fields = pending_requests_to_apply_file_fields(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
     bound |= hold_vault_service_after_seal(bound, context)
-    rollouts, users = _assess_and_admit(bound, targets, requested, context)
+    rollouts, users = _assess_services_and_admit_changes(bound, targets, requested, context)
     # A newer version makes a rollback or repair needless, but only if that version is not held.
     # Otherwise the service falls back to the rollback or repair. That may hold up the change of
     # another secret, which then falls back too.
@@ -90,7 +90,7 @@ def plan_rollouts(
         for rollout, fallbacks in stranded.items():
             bindings = {**rollout.bindings, **fallbacks}
             bound[rollout.service.id] = bindings | hold_conflicting_files(bindings, context.swarm)
-        rollouts, users = _assess_and_admit(bound, targets, requested, context)
+        rollouts, users = _assess_services_and_admit_changes(bound, targets, requested, context)
         for rollout in rollouts:
             rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the fallback
     for rollout in rollouts:
@@ -105,17 +105,17 @@ def plan_rollouts(
         down_since, marks = track_downtime(rollout)
         gap_marks += marks
         if down_since is not None:
-            report_down(rollout)
+            report_service_down(rollout)
         track_outage_after_update(rollout, down_since)
-    general = Decision(holds=tuple(_missing_service_holds(context))) + answer_file_field_requests(
-        fields, users, context.swarm
-    )
+    general = Decision(
+        holds=tuple(_holds_for_missing_services(context))
+    ) + answer_file_field_requests(fields, users, context.swarm)
     notes = (
-        *record_vault_seals(bound, context),
+        *label_versions_that_sealed_vault(bound, context),
         *record_restarts(rollouts),
         *record_uptimes(rollouts),
     )
-    general += Decision(chains=independent_chains(*notes, *gap_marks))
+    general += Decision(chains=each_action_in_own_chain(*notes, *gap_marks))
     return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
         decision=merge_decisions((general, *(rollout.decision for rollout in rollouts), updates)),
@@ -127,7 +127,7 @@ def plan_rollouts(
     )
 
 
-def _assess_and_admit(
+def _assess_services_and_admit_changes(
     bound: Mapping[str, Mapping[str, Binding]],
     targets: Sequence[SecretTarget],
     requested: frozenset[str],
@@ -168,7 +168,9 @@ def _fallbacks_for_held_services(
                 continue  # the hold concerns the present version, which is being replaced
             if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
                 continue  # these end within seconds, and a rollback would restart tasks twice
-            if rollback := fallback_rollback(rollout.bindings[hold.secret], rollout.context.swarm):
+            if rollback := rollback_if_newer_version_is_held(
+                rollout.bindings[hold.secret], rollout.context.swarm
+            ):
                 stranded.setdefault(rollout, {})[hold.secret] = rollback
     return stranded
 
@@ -193,7 +195,7 @@ def _ordered_services(context: Context) -> list[Service]:
     return [by_name[name] for name in dict.fromkeys((*listed, *sorted(by_name))) if name in by_name]
 
 
-def _missing_service_holds(context: Context) -> Iterator[Hold]:
+def _holds_for_missing_services(context: Context) -> Iterator[Hold]:
     """Yield a hold for each listed service that does not exist, or could not be read."""
     swarm, reason = context.swarm, Reason.SERVICE_MISSING
     for secret in context.desired.secrets:

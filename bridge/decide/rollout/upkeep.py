@@ -5,40 +5,43 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains, merge_decisions
+from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.hand_made import record_hand_made_names
 from bridge.decide.rollout.assessing.first_tasks import (
     quarantine_failed_alias_version,
     quarantine_on_first_task_failure,
 )
-from bridge.decide.rollout.assessing.proof import proved_version
+from bridge.decide.rollout.assessing.proof import version_ready_to_mark_good
 from bridge.decide.rollout.binding.operator_rollbacks import record_operator_rollbacks
 from bridge.decide.rollout.confirmation import (
+    plan_unconfirmed_labels_and_holds,
     services_blocking_confirmation,
     why_unconfirmed,
-    withhold_confirmation,
 )
-from bridge.decide.rollout.judging.records import drop_abandoned_records, drop_obsolete_blocks
+from bridge.decide.rollout.judging.records import (
+    drop_abandoned_rollout_records,
+    drop_obsolete_blocked_labels,
+)
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
 from bridge.decide.rollout.step import RolloutDecision
-from bridge.decide.versions.approvals import is_approval_spent
+from bridge.decide.versions.approvals import can_drop_approval
 from bridge.decide.versions.choose import VersionDecision
 from bridge.decide.versions.damaged import is_damage_approved
 from bridge.decide.versions.marks import (
-    deletion_marks,
     drop_removed_service_labels,
+    plan_deletion_labels,
+    plan_unused_labels,
     quarantine_failing_generation,
     quarantine_lost_in_restore,
-    unused_marks,
 )
-from bridge.decide.versions.operators import plan_unconfigured_requests
+from bridge.decide.versions.operators import plan_requests_for_unconfigured_secrets
 from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.stack_owned import detach_from_stacks
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import masked_marks
+from bridge.model.stored.marks import labels_with_engine_errors_masked
 from bridge.model.stored.requests import APPROVED, Approval, RequestCommand
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.view import SwarmView
@@ -56,15 +59,15 @@ def plan_labels_and_pruning(
     """
     cleanup = Decision(
         chains=(
-            *plan_unconfigured_requests(context),
+            *plan_requests_for_unconfigured_secrets(context),
             *drop_removed_service_labels(context.instance, context.swarm),
         )
     )
     releases = Decision(
-        chains=independent_chains(*detach_from_stacks(context.instance, context.swarm))
+        chains=each_action_in_own_chain(*detach_from_stacks(context.instance, context.swarm))
     )
     per_secret = (
-        _upkeep_of_secret(
+        _plan_labels_and_pruning_of_secret(
             target, services.users[target.secret.name], context, frozen=versions.frozen
         )
         for target in versions.targets
@@ -72,7 +75,7 @@ def plan_labels_and_pruning(
     return merge_decisions((releases, *per_secret, cleanup))
 
 
-def _upkeep_of_secret(
+def _plan_labels_and_pruning_of_secret(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context, *, frozen: bool
 ) -> Decision:
     """Plan the label writes and the removal of old versions for one secret.
@@ -83,36 +86,40 @@ def _upkeep_of_secret(
         rollouts: The services that use the secret or should get it.
     """
     swarm = context.swarm
-    hand_made = context.hand_made_of(target.secret.source)
+    hand_made = context.hand_made_secrets_of(target.secret.source)
     good = list(mark_good_if_proved(target, rollouts, context))
     marks = (
         *good,
         *quarantine_on_first_task_failure(target, rollouts, context),
         *quarantine_failed_alias_version(target, rollouts, context),
-        *drop_abandoned_records(target, rollouts, context),
-        *drop_completed_commands(target, rollouts, context),
+        *drop_abandoned_rollout_records(target, rollouts, context),
+        *drop_labels_of_completed_requests(target, rollouts, context),
         *quarantine_lost_in_restore(target, context.now),
         *quarantine_failing_generation(target, context.now),
-        *unused_marks(target, swarm, context.now, has_hand_made=bool(hand_made)),
+        *plan_unused_labels(target, swarm, context.now, has_hand_made=bool(hand_made)),
         *record_hand_made_names(target.all_versions, hand_made),
-        *drop_obsolete_blocks(target, rollouts),
+        *drop_obsolete_blocked_labels(target, rollouts),
         *record_operator_rollbacks(target, context),
-        *_mask_leaked_label_values(target, context),
+        *_mask_secret_values_in_labels(target, context),
     )
     pruning = plan_pruning(target, swarm, context.desired.retain, context.now)
-    chains = independent_chains(*marks)
+    chains = each_action_in_own_chain(*marks)
     if not frozen:
-        chains += independent_chains(*deletion_marks(target), *pruning.removals)
+        chains += each_action_in_own_chain(*plan_deletion_labels(target), *pruning.removals)
     chains += (
-        *_store_or_drop_content_verdict(target, context),
-        *drop_spent_approval(target, swarm.approvals, swarm),
+        *_store_or_drop_record_of_refused_value(target, context),
+        *drop_approval_if_obsolete(target, swarm.approvals, swarm),
     )
-    wake = (*pruning.wake, *_deletion_times(target, context))
-    withheld = withhold_confirmation(target, rollouts, context, [mark.secret_id for mark in good])
-    return (Decision(chains=chains, wake=wake) + withheld).for_secret(target.secret.name)
+    wake = (*pruning.wake, *_scheduled_vault_deletion_times(target, context))
+    withheld = plan_unconfirmed_labels_and_holds(
+        target, rollouts, context, [mark.secret_id for mark in good]
+    )
+    return (Decision(chains=chains, wake=wake) + withheld).with_wakeups_assigned_to(
+        target.secret.name
+    )
 
 
-def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterator[Annotate]:
+def _mask_secret_values_in_labels(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Mask the parts of secret values that an earlier bridge release stored in labels (I6).
 
     Every label write masks the labels that it finds, so this yields a write that sets nothing. Such
@@ -120,17 +127,19 @@ def _mask_leaked_label_values(target: SecretTarget, context: Context) -> Iterato
     """
     for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)
-        if secret and masked_marks(secret.labels):
+        if secret and labels_with_engine_errors_masked(secret.labels):
             why = "a label quoted part of a value, which is now masked"
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why)
 
 
-def _store_or_drop_content_verdict(target: SecretTarget, context: Context) -> tuple[Chain, ...]:
+def _store_or_drop_record_of_refused_value(
+    target: SecretTarget, context: Context
+) -> tuple[Chain, ...]:
     """Record in the state config that a Vault value was refused, or drop an outdated record.
 
     Without the record, a restarted bridge would read the refused value again.
     """
-    if context.has_lost_state:
+    if context.is_state_config_lost:
         return ()
     name = target.secret.name
     stored = context.swarm.verdicts.get(name)
@@ -140,7 +149,7 @@ def _store_or_drop_content_verdict(target: SecretTarget, context: Context) -> tu
     if remembered and remembered != stored and remembered.identity == target.current:
         put = {f"{REFUSED}{name}": remembered.write()}
         why = f"{name} is refused: {remembered.message}"
-        return independent_chains(NoteState(name, put, {}, remembered.reason, why))
+        return each_action_in_own_chain(NoteState(name, put, {}, remembered.reason, why))
     if stored is None or target.current is None:
         return ()
     why = f"{name} has something newer than what was refused"
@@ -149,10 +158,10 @@ def _store_or_drop_content_verdict(target: SecretTarget, context: Context) -> tu
     elif stored.identity == target.current and stored.shape == target.secret.content.shape:
         return ()  # it still applies
     drop = {f"{REFUSED}{name}": stored.write()}
-    return independent_chains(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
+    return each_action_in_own_chain(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
 
 
-def _deletion_times(target: SecretTarget, context: Context) -> list[float]:
+def _scheduled_vault_deletion_times(target: SecretTarget, context: Context) -> list[float]:
     """Return the times at which Vault deletes versions (``delete_version_after``)."""
     document = context.vault.result_for(target.secret.source)
     if not isinstance(document, KvDocument):
@@ -164,7 +173,7 @@ def mark_good_if_proved(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Mark the newest version good once its services have proved it."""
-    if version := proved_version(target, rollouts, context):
+    if version := version_ready_to_mark_good(target, rollouts, context):
         why = "it is good: every service runs it and has stayed up"
         if absent := [r.service.name for r in rollouts if is_untried_for_lack_of_node(r, version)]:
             why += f", apart from {', '.join(absent)}, which cannot be scheduled"
@@ -180,7 +189,7 @@ def mark_good_if_proved(
         yield Annotate.for_version(version, reason=reason, why=why, put=put, drop=drop)
 
 
-def drop_completed_commands(
+def drop_labels_of_completed_requests(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Drop the labels of an operator's requests once all services have followed them.
@@ -209,7 +218,7 @@ def _has_finished_rollouts(rollout: ServiceRollout, target: SecretTarget) -> boo
     )
 
 
-def drop_spent_approval(
+def drop_approval_if_obsolete(
     target: SecretTarget, approvals: Mapping[str, Approval], swarm: SwarmView | None = None
 ) -> Iterator[Chain]:
     """Drop the secret's approval from the state config once it no longer applies.
@@ -218,7 +227,7 @@ def drop_spent_approval(
     """
     swarm = swarm or SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
     name, approval = target.secret.name, approvals.get(target.secret.name)
-    if approval and is_approval_spent(approval, target.mirrors, swarm):
+    if approval and can_drop_approval(approval, target.mirrors, swarm):
         why = f"the approval of version {approval.version} of {name} no longer applies"
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)
 
@@ -226,5 +235,5 @@ def drop_spent_approval(
 # Former names, which are released.
 keep_up = plan_labels_and_pruning
 good_mark = mark_good_if_proved
-commands_over = drop_completed_commands
-approvals_over = drop_spent_approval
+commands_over = drop_labels_of_completed_requests
+approvals_over = drop_approval_if_obsolete

@@ -20,8 +20,8 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.services.progress import RolloutProgress
-from bridge.decide.services.trials import alias_trial_of
-from bridge.decide.services.workers import run_seconds_needed_for_proof, shortest_regular_run
+from bridge.decide.services.trials import time_on_aliased_version
+from bridge.decide.services.workers import min_seconds_of_normal_run, run_seconds_needed_for_proof
 from bridge.model.cycle.memory import TaskWatch
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
@@ -50,7 +50,9 @@ def bake_ends_at(
     earlier = 0.0
     if context.memory.trials:
         versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
-        earlier = min((alias_trial_of(service, v, context).earlier for v in versions), default=0.0)
+        earlier = min(
+            (time_on_aliased_version(service, v, context).earlier for v in versions), default=0.0
+        )
     return watch.since + max(0.0, context.rollout.bake - earlier)
 
 
@@ -80,12 +82,12 @@ def proof_deadline_of(
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
         cause = f"its health check may need {service.unhealthy_after:g} s to find a fault"
-        proofs.append(_proof_by_uptime(began + service.unhealthy_after, cause))
+        proofs.append(_proof_deadline_for_uptime(began + service.unhealthy_after, cause))
 
-    shortest = shortest_regular_run(runs.usual)
+    shortest = min_seconds_of_normal_run(runs.usual)
     if runs.usual <= settings.timeout and shortest > settings.bake:
         cause = f"it counts as a worker whose runs take {runs.usual:g} s"
-        proofs.append(_proof_by_uptime(min(up_since, watch.since) + shortest, cause))
+        proofs.append(_proof_deadline_for_uptime(min(up_since, watch.since) + shortest, cause))
 
     if run := run_seconds_needed_for_proof(service, unproven, runs, context):
         starts = (task.seen for task in progress.starts.tasks if task.running)
@@ -110,7 +112,7 @@ def _long_proof_explanation(service: Service, run: float, timeout: float) -> str
     return why
 
 
-def _proof_by_uptime(until: float, cause: str) -> ProofDeadline:
+def _proof_deadline_for_uptime(until: float, cause: str) -> ProofDeadline:
     return ProofDeadline(
         until, f"the bridge watches the service until {timestamp(until)}, since {cause}"
     )

@@ -54,7 +54,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.service import Reference, Service, targets_conflict
 from bridge.model.swarm.spec import FileEdit, Swap, references_after_swap
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.names import is_hand_made, name_of_file
 
@@ -128,7 +128,7 @@ class ServiceFiles:
     swap = swap_to  # released name
 
 
-class _EntryMatch(NamedTuple):
+class _ReferenceChanges(NamedTuple):
     """The changes to a service's secret references that the configuration of one file asks for.
 
     ``edits`` change existing references, and ``adds`` are new ones. ``is_ambiguous`` is set if the
@@ -170,15 +170,19 @@ def service_files_of(
     if not files:
         return ServiceFiles(references=references)
 
-    by_file = _entries_by_file(name, files, named)
+    by_file = _file_fields_by_file(name, files, named)
     taken_over: dict[str, str] = {}  # the file that replaces each hand-made or renamed secret
     for file, entries in by_file.items():
         has = any(ref.file == file for ref in references)
         names = _current_and_former_names(name, file, former_names or {})
-        ids = _hand_made_ids(service, names, entries, own, swarm, unmapped, has_file=has)
+        ids = _hand_made_secret_ids_to_replace(
+            service, names, entries, own, swarm, unmapped, has_file=has
+        )
         if isinstance(ids, Hold):
             return ServiceFiles(references=references, hold=replace(ids, secret=name))
-        taken_over |= dict.fromkeys(ids | _renamed_ids(service, entries, unmapped), file)
+        taken_over |= dict.fromkeys(
+            ids | _version_ids_of_renamed_secrets(service, entries, unmapped), file
+        )
     if taken_over:
         references = service.references_to(own | taken_over.keys())
 
@@ -188,7 +192,7 @@ def service_files_of(
         present_file = taken_over.get(ref.secret_id, ref.file)
         becomes[ref.target] = claimed.get(ref.target, present_file)
     drops = frozenset(target for target, file in becomes.items() if file not in named)
-    matched = _with_edits(
+    matched = _with_configured_reference_changes(
         service, name, by_file, ServiceFiles(references=references, becomes=becomes, drops=drops)
     )
     return matched if matched.hold else _with_conflict_checks(service, name, matched, swarm)
@@ -218,11 +222,11 @@ def _unknown_file_hold(
             )
         else:
             continue
-        return _hold(service, name, message, Reason.FIELD_MISSING)
+        return _service_file_hold(service, name, message, Reason.FIELD_MISSING)
     return None
 
 
-def _entries_by_file(
+def _file_fields_by_file(
     name: str, files: Iterable[FileFields], named: Collection[str]
 ) -> dict[str, tuple[FileFields, ...]]:
     """Group a service's configured file fields by the secret's file that they apply to.
@@ -237,19 +241,19 @@ def _entries_by_file(
             is_same = file == entry.file
             expanded.append(entry if is_same else replace(entry, file=file))
     by_file = {}
-    for file, entries in grouped((entry.file, entry) for entry in expanded).items():
+    for file, entries in group_by_key((entry.file, entry) for entry in expanded).items():
         if len(entries) > 1:  # in a list, an entry without a target means the default target
-            by_file[file] = tuple(_with_target(entry, name) for entry in entries)
+            by_file[file] = tuple(_with_default_target(entry, name) for entry in entries)
         else:
             by_file[file] = entries
     return by_file
 
 
-def _with_target(file: FileFields, name: str) -> FileFields:
+def _with_default_target(file: FileFields, name: str) -> FileFields:
     return replace(file, target=file.target or name_of_file(name, file.file))
 
 
-def _with_edits(
+def _with_configured_reference_changes(
     service: Service, name: str, by_file: Mapping[str, tuple[FileFields, ...]], files: ServiceFiles
 ) -> ServiceFiles:
     """Return ``files`` with the edited and added references that the configuration asks for.
@@ -260,9 +264,9 @@ def _with_edits(
     for file, entries in by_file.items():
         stem = name_of_file(name, file)
         references = tuple(ref for ref in files.references if files.becomes[ref.target] == file)
-        match = _match_entries(references, entries, stem)
+        match = _match_file_fields_to_references(references, entries, stem)
         edits += match.edits
-        adds += tuple(_with_target(add, name) if file else add for add in match.adds)
+        adds += tuple(_with_default_target(add, name) if file else add for add in match.adds)
         if match.is_ambiguous:
             hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
     files = replace(files, edits=edits, adds=adds, hold=hold)
@@ -280,20 +284,22 @@ def _with_conflict_checks(
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
         by_file = ((files.becomes[ref.target], ref) for ref in files.references)
-        shared = _shared_fields_notice(by_file)
+        shared = _notice_if_owners_or_modes_differ(by_file)
         return replace(files, shared=shared) if shared else files
     # Try the swap out. Each file's name stands in for the id of its future Docker secret.
     new = {file: StoredFile(file, "") for file in files.needed_files.values()}
     swap = files.swap_to(name, "", "", new)
     before = [ref.write() for ref in service.references]
     after = tuple(map(Reference.read, references_after_swap(before, swap)))
-    shared = _shared_fields_notice((ref.secret_id, ref) for ref in after if ref.secret_id in new)
+    shared = _notice_if_owners_or_modes_differ(
+        (ref.secret_id, ref) for ref in after if ref.secret_id in new
+    )
     return replace(files, hold=file_conflict_hold(service, swap, after, swarm), shared=shared)
 
 
-def _match_entries(
+def _match_file_fields_to_references(
     references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str
-) -> _EntryMatch:
+) -> _ReferenceChanges:
     """Match the configured file fields to a service's references, to edit those or add new ones.
 
     Fields apply to the reference with the same target. If there is only one set of fields and one
@@ -303,11 +309,11 @@ def _match_entries(
     targets = {ref.target for ref in references}
     if len(files) == 1 and files[0].target is None and references:
         if len(targets) == 1:  # the only reference
-            return _EntryMatch((FileEdit(references[0].target, files[0]),))
+            return _ReferenceChanges((FileEdit(references[0].target, files[0]),))
         if name in targets:  # the default target, among several
-            return _EntryMatch((FileEdit(name, files[0]),))
+            return _ReferenceChanges((FileEdit(name, files[0]),))
         # ambiguous, if there are fields to apply
-        return _EntryMatch(is_ambiguous=not files[0].is_empty)
+        return _ReferenceChanges(is_ambiguous=not files[0].is_empty)
     edits: list[FileEdit] = []
     adds: list[FileFields] = []
     for file in files:
@@ -317,7 +323,7 @@ def _match_entries(
             edits.append(FileEdit(references[0].target, file))
         else:  # no reference can be meant without guessing
             adds.append(file)
-    return _EntryMatch(tuple(edits), tuple(adds))
+    return _ReferenceChanges(tuple(edits), tuple(adds))
 
 
 def _ambiguous_target_hold(service: Service, name: str, references: tuple[Reference, ...]) -> Hold:
@@ -326,10 +332,12 @@ def _ambiguous_target_hold(service: Service, name: str, references: tuple[Refere
         f"{service.name} has {references[0].secret_name} under the targets {targets}, and"
         f" none is {name}: give the `target` that is meant, or a list with one entry for each"
     )
-    return _hold(service, name, message)
+    return _service_file_hold(service, name, message)
 
 
-def _hold(service: Service, name: str, message: str, reason: Reason = Reason.TARGET_TAKEN) -> Hold:
+def _service_file_hold(
+    service: Service, name: str, message: str, reason: Reason = Reason.TARGET_TAKEN
+) -> Hold:
     return Hold(secret=name, reason=reason, message=message, service=service.name)
 
 
@@ -348,7 +356,8 @@ def _describe_changes(files: ServiceFiles) -> tuple[str, ...]:
             if ref.target == edit.at:
                 prefix = f"{ref.target}: " if several else ""
                 changes |= dict.fromkeys(
-                    f"{prefix}{difference}" for difference in _differences(ref, edit.file)
+                    f"{prefix}{difference}"
+                    for difference in _describe_file_field_differences(ref, edit.file)
                 )
     if several:  # a service's first and only file is no difference
         for added in files.adds:
@@ -362,7 +371,7 @@ def _describe_changes(files: ServiceFiles) -> tuple[str, ...]:
     return tuple(changes)
 
 
-def _differences(ref: Reference, file: FileFields) -> Iterator[str]:
+def _describe_file_field_differences(ref: Reference, file: FileFields) -> Iterator[str]:
     for key, actual, wanted in (
         ("target", ref.target, file.target),
         ("uid", ref.uid, file.uid),
@@ -373,12 +382,12 @@ def _differences(ref: Reference, file: FileFields) -> Iterator[str]:
             yield f"{key} {actual} -> {wanted}"
 
 
-def _shared_fields_notice(by_file: Iterable[tuple[str, Reference]]) -> str:
+def _notice_if_owners_or_modes_differ(by_file: Iterable[tuple[str, Reference]]) -> str:
     """Return a notice if references to one Docker secret differ in owner or mode; else empty.
 
     Docker gives them all the owner and mode of the last reference.
     """
-    for references in grouped(by_file).values():
+    for references in group_by_key(by_file).values():
         if len({(ref.uid, ref.gid, ref.mode) for ref in references}) > 1:
             last = references[-1]
             others = ", ".join(ref.target for ref in references[:-1])
@@ -393,7 +402,7 @@ def _shared_fields_notice(by_file: Iterable[tuple[str, Reference]]) -> str:
 # --- hand-made secrets, and those of other bridges ------------------------------------------------
 
 
-def _hand_made_ids(
+def _hand_made_secret_ids_to_replace(
     service: Service,
     names: tuple[str, ...],
     files: tuple[FileFields, ...],
@@ -431,15 +440,15 @@ def _hand_made_ids(
         return frozenset()  # an entry without a target means the file that the service has
     if not candidates:
         # Every secret with such a name belongs to a bridge, and is not this one's to move.
-        return _not_owned_hold(service, name, named[0], swarm)
-    return _choose_hand_made(service, name, candidates)
+        return _hold_for_secret_of_another_bridge(service, name, named[0], swarm)
+    return _choose_hand_made_secret_to_replace(service, name, candidates)
 
 
 def _references_named(service: Service, names: Iterable[str]) -> Iterable[Reference]:
     return dict.fromkeys(ref for name in names for ref in service.references_named_like(name))
 
 
-def _renamed_ids(
+def _version_ids_of_renamed_secrets(
     service: Service, files: tuple[FileFields, ...], unmapped: AbstractSet[str]
 ) -> frozenset[str]:
     """Return the ids of the versions that a service still has from before a secret was renamed.
@@ -456,7 +465,7 @@ def _renamed_ids(
     return frozenset(unmapped_ids - others)
 
 
-def _choose_hand_made(
+def _choose_hand_made_secret_to_replace(
     service: Service, name: str, candidates: list[Reference]
 ) -> frozenset[str] | Hold:
     """Return the id of the hand-made secret to replace if the configuration gives no target.
@@ -472,10 +481,12 @@ def _choose_hand_made(
     # A wrong guess would make a program read a credential that is not its own.
     names = ", ".join(ref.secret_name for ref in candidates)
     message = f"{service.name} refers to {names}: give `target` to say which file is meant"
-    return _hold(service, name, message)
+    return _service_file_hold(service, name, message)
 
 
-def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmView) -> Hold:
+def _hold_for_secret_of_another_bridge(
+    service: Service, name: str, ref: Reference, swarm: SwarmView
+) -> Hold:
     version = swarm.version_by_id.get(ref.secret_id)
     owner, steps = "another bridge", USUAL_STEPS[Reason.NOT_OWNED]
     if version:
@@ -483,7 +494,7 @@ def _not_owned_hold(service: Service, name: str, ref: Reference, swarm: SwarmVie
         when = "this bridge was called so before"
         steps += (Step("rename it again", Setting("instance", version.instance), when=when),)
     message = f"{service.name} has {ref.secret_name} of {owner} under the target {ref.target}"
-    return replace(_hold(service, name, message, Reason.NOT_OWNED), steps=steps)
+    return replace(_service_file_hold(service, name, message, Reason.NOT_OWNED), steps=steps)
 
 
 # --- conflicts between files ---------------------------------------------------------------------
@@ -505,7 +516,7 @@ def file_conflict_hold(
     existing = {frozenset({a.file_name, b.file_name}) for a, b in _conflicting_pairs(before)}
     for one, other in _conflicting_pairs(after):
         if frozenset({one.file_name, other.file_name}) not in existing:
-            return _target_taken_hold(service, swap, one, other, swarm)
+            return _hold_for_occupied_target(service, swap, one, other, swarm)
     return None
 
 
@@ -516,7 +527,7 @@ def _conflicting_pairs(references: Iterable[Reference]) -> Iterator[tuple[Refere
             yield one, other
 
 
-def _target_taken_hold(
+def _hold_for_occupied_target(
     service: Service, swap: Swap, one: Reference, other: Reference, swarm: SwarmView
 ) -> Hold:
     """Return the hold for two conflicting files, which names the Docker secret in the way.
@@ -527,13 +538,13 @@ def _target_taken_hold(
     ours, theirs = (other, one) if other.secret_id in new else (one, other)
     if theirs.secret_id in new:
         message = f"{service.name} cannot have both {one.target} and {other.target}"
-        return _hold(service, swap.secret, message)
+        return _service_file_hold(service, swap.secret, message)
     if swarm.is_managed(theirs.secret_id) and is_hand_made(swap.secret, theirs.secret_name):
-        return _not_owned_hold(service, swap.secret, theirs, swarm)
+        return _hold_for_secret_of_another_bridge(service, swap.secret, theirs, swarm)
     message = f"{service.name} has the secret {theirs.secret_name} under the target {theirs.target}"
     if ours.target != theirs.target:
         message += f", which cannot be beside {ours.target}"
-    return _hold(service, swap.secret, message)
+    return _service_file_hold(service, swap.secret, message)
 
 
 # Former names, which are released.

@@ -42,8 +42,8 @@ def wake_updater_action(
     reason = Reason.NODE_LOST
     if is_paused_without_failure(service, observed):
         # Any write makes the engine resume a paused update.
-        causes, fate = [_blamed_task_id(service)], "was lost with its node"
-        if _blamed_task_is_worker_exit(service, observed):
+        causes, fate = [_id_of_task_that_stopped_update(service)], "was lost with its node"
+        if _did_worker_exit_stop_update(service, observed):
             reason, fate = Reason.ROLLING, "exited with 0, as on the former version"
         why = f"its update was paused for a task that {fate}; {progress.text}"
     else:
@@ -79,39 +79,39 @@ def is_paused_without_failure(service: Service, observed: ServiceObservation) ->
     """Return whether the engine paused the update for a task that did not fail."""
     if service.update != UpdateState.PAUSED:
         return False
-    return blamed_task_lost_its_node(service, observed) or _blamed_task_is_worker_exit(
+    return did_lost_node_stop_update(service, observed) or _did_worker_exit_stop_update(
         service, observed
     )
 
 
-def _blamed_task_is_worker_exit(service: Service, observed: ServiceObservation) -> bool:
+def _did_worker_exit_stop_update(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the task that Swarm's update message names is a worker that exited with 0.
 
     The length of the run is ignored, since one short run is no evidence against a version.
     """
-    return _blamed_task_id(service) in observed.progress.runs.exited
+    return _id_of_task_that_stopped_update(service) in observed.progress.runs.exited
 
 
-def blamed_task_exited_regularly(service: Service, observed: ServiceObservation) -> bool:
+def did_normal_worker_exit_stop_update(service: Service, observed: ServiceObservation) -> bool:
     """Return whether Swarm paused or rolled back because a worker finished a normal run."""
-    return _blamed_task_id(service) in observed.progress.runs.regular
+    return _id_of_task_that_stopped_update(service) in observed.progress.runs.regular
 
 
-def blamed_task_exited_with_0(service: Service, observed: ServiceObservation) -> bool:
+def did_exit_with_0_stop_update(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused or rolled back for a task that exited with 0."""
-    task_id = _blamed_task_id(service)
+    task_id = _id_of_task_that_stopped_update(service)
     return any(task.id == task_id and task.exited_with_0 for task in observed.tasks)
 
 
-def blamed_task_lost_its_node(service: Service, observed: ServiceObservation) -> bool:
+def did_lost_node_stop_update(service: Service, observed: ServiceObservation) -> bool:
     """Return whether the engine paused or rolled back for a task that was lost with its node."""
-    task_id = _blamed_task_id(service)
+    task_id = _id_of_task_that_stopped_update(service)
     return task_id in observed.watch.lost or any(
         t.id == task_id and t.was_stopped_externally for t in observed.tasks
     )
 
 
-def _blamed_task_id(service: Service) -> str:
+def _id_of_task_that_stopped_update(service: Service) -> str:
     """Return the id of the task in the engine's update message; empty if it names none."""
     match = _BLAMED_TASK.search(service.update_message)
     return match.group(1) if match else ""
@@ -120,5 +120,5 @@ def _blamed_task_id(service: Service) -> str:
 # Former names, which are released.
 wake_of = wake_updater_action
 is_excused = is_paused_without_failure
-exited_regularly = blamed_task_exited_regularly
-ended_with_its_node = blamed_task_lost_its_node
+exited_regularly = did_normal_worker_exit_stop_update
+ended_with_its_node = did_lost_node_stop_update

@@ -14,8 +14,8 @@ from bridge.decide.services.progress import (
     advance_task_observations,
     candidate_version_ids,
     clean_exit_message,
-    leaves_in_flight_at,
     progress_of,
+    stops_counting_as_in_flight_at,
 )
 from bridge.decide.services.worker_guess import longest_known_uptime
 from bridge.decide.services.workers import worker_exits_of
@@ -63,9 +63,11 @@ class ServiceObservation:
     baking = bake_status  # released name
 
     @property
-    def not_starting(self) -> bool:
+    def has_tasks_that_cannot_start(self) -> bool:
         """Whether tasks are missing, and the engine says why they do not start."""
-        return self.progress.lacks_tasks and bool(self.progress.starts.with_start_error)
+        return self.progress.lacks_tasks and bool(self.progress.starts.tasks_with_start_error)
+
+    not_starting = has_tasks_that_cannot_start  # released name
 
 
 def observe_service(
@@ -89,7 +91,7 @@ def observe_service(
     watch = advance_task_observations(
         service, progress, context.memory.watches.get(service.id), now, settings=context.rollout
     )
-    crashing, wake = _crash_loop(service, context)
+    crashing, wake = _crash_loop_message_and_wake_times(service, context)
     if runs.until is not None:
         wake += (runs.until,)
     observed = ServiceObservation(
@@ -99,9 +101,10 @@ def observe_service(
         return observed
 
     observed = replace(
-        observed, settled_at=leaves_in_flight_at(service, tasks, watch, context.memory, now)
+        observed,
+        settled_at=stops_counting_as_in_flight_at(service, tasks, watch, context.memory, now),
     )
-    if _awaits_vault(service, candidates, context):
+    if _is_bridge_task_waiting_for_vault(service, candidates, context):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
     baked = max(bake_ends_at(service, candidates, watch, context), observed.settled_at)
@@ -163,7 +166,9 @@ def _due_verification(
     )
 
 
-def _crash_loop(service: Service, context: Context) -> tuple[str, tuple[float, ...]]:
+def _crash_loop_message_and_wake_times(
+    service: Service, context: Context
+) -> tuple[str, tuple[float, ...]]:
     """Return the message for a service's crash loop, and the times at which the message changes.
 
     Both are empty without a loop. A loop is only reported: it does not excuse failures on a later
@@ -209,12 +214,16 @@ def is_bridge_service(service: Service, context: Context) -> bool:
     return task is not None and task.service_id == service.id
 
 
-def _bridge_runs_on(service: Service, versions: Collection[str], context: Context) -> bool:
+def _does_bridge_task_use_versions(
+    service: Service, versions: Collection[str], context: Context
+) -> bool:
     task = context.swarm.own_task if is_bridge_service(service, context) else None
     return task is not None and not task.secret_ids.isdisjoint(versions)
 
 
-def _awaits_vault(service: Service, versions: Collection[str], context: Context) -> bool:
+def _is_bridge_task_waiting_for_vault(
+    service: Service, versions: Collection[str], context: Context
+) -> bool:
     """Return whether the bridge's own task has one of these versions, and Vault has not answered.
 
     A version may hold the bridge's own Vault login. Only an answer from Vault proves that it works;
@@ -224,15 +233,17 @@ def _awaits_vault(service: Service, versions: Collection[str], context: Context)
         isinstance(document, Unreadable) and document.is_vault_unavailable
         for document in context.vault.paths.values()
     )
-    return _bridge_runs_on(service, versions, context) and all(unreachable)
+    return _does_bridge_task_use_versions(service, versions, context) and all(unreachable)
 
 
-def own_login_refusal(service: Service, versions: Collection[str], context: Context) -> str:
+def why_bridge_task_cannot_log_in(
+    service: Service, versions: Collection[str], context: Context
+) -> str:
     """Return a message if the bridge's own task has one of these versions and cannot log in.
 
     The result is empty unless ``service`` runs this bridge, and Vault refuses its login.
     """
-    if not _bridge_runs_on(service, versions, context):
+    if not _does_bridge_task_use_versions(service, versions, context):
         return ""
     for document in context.vault.paths.values():
         if not isinstance(document, Unreadable):
@@ -246,4 +257,4 @@ def own_login_refusal(service: Service, versions: Collection[str], context: Cont
 Observed = ServiceObservation
 observe = observe_service
 is_own = is_bridge_service
-refused_login = own_login_refusal
+refused_login = why_bridge_task_cannot_log_in

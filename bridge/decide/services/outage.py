@@ -25,7 +25,7 @@ def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
     if not version.is_quarantined_for(service.id):
         # `retry` has lifted its quarantine, and must not make the service wait for a window.
         return bool(version.failed and version.pending_request_for(service.id))
-    tries = version.tries_on(service.id)
+    tries = version.retry_record_for(service.id)
     if tries is None or not version.has_a_try_left(service.id):
         return False
     by_operator = service.update in ROLLED_BACK and service.previous is not None

@@ -14,7 +14,7 @@ from operator import attrgetter
 from bridge.decide.services.workers import NO_WORKER_EXITS, WorkerExits
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, TaskWatch
-from bridge.model.swarm.placement import skipped_nodes
+from bridge.model.swarm.placement import paused_nodes_skipped_by_update
 from bridge.model.swarm.service import (
     PAUSED,
     UNFINISHED,
@@ -66,14 +66,14 @@ class TaskStarts:
     refused = failed_to_start  # released name
 
     @property
-    def with_start_error(self) -> list[Task]:
+    def tasks_with_start_error(self) -> list[Task]:
         """The tasks that failed to start or, if there are none, those that no node takes.
 
         Swarm stops an update only for tasks that failed to start.
         """
         return self.failed_to_start or [task for task in self.tasks if task.unplaced]
 
-    hindered = with_start_error  # released name
+    hindered = tasks_with_start_error  # released name
 
     @property
     def starting(self) -> list[Task]:
@@ -133,11 +133,11 @@ class RolloutProgress:
         return len(self.good) < self.desired
 
     @property
-    def awaits_only_old_task_stop(self) -> bool:
+    def waits_only_for_old_tasks_to_stop(self) -> bool:
         """Whether the rollout waits only for old tasks to finish shutting down."""
         return bool(self.others) and not self.stale and len(self.good) >= self.desired
 
-    only_ending = awaits_only_old_task_stop  # released name
+    only_ending = waits_only_for_old_tasks_to_stop  # released name
 
     @property
     def text(self) -> str:
@@ -194,7 +194,7 @@ def progress_of(
     # A task that is shutting down on a dead node does not count: nothing will report its exit.
     lingering = [task for task in outdated if task.live and not task.is_stranded_on_lost_node]
     desired = service.desired_tasks
-    skipped = skipped_nodes(service, tasks, wanted)
+    skipped = paused_nodes_skipped_by_update(service, tasks, wanted)
     if 0 < len(skipped) < desired:
         # A paused node gets no task with any value, so the other nodes give the verdict.
         lingering = _tasks_not_on(skipped, lingering)
@@ -211,7 +211,7 @@ def progress_of(
         stale=sum(not task.should_stop for task in lingering),
         desired=desired,
         converged=_has_converged(service, wanted, desired - len(good), len(lingering)),
-        error=last_error(runs.without_regular(current), wanted, service),
+        error=last_error(runs.without_normal_exits(current), wanted, service),
         starts=TaskStarts([task for task in current if not task.lost]),
         runs=runs,
         reaches_no_node=0 < service.desired_tasks <= len(skipped),
@@ -263,7 +263,7 @@ def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
     The result is False if the latest finished task with those secrets exited or failed by itself,
     since the new one may do so too.
     """
-    return TaskHistory.of(service, tasks).is_missing_task_starting()
+    return TaskHistory.of(service, tasks).is_task_starting_without_failure()
 
 
 def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
@@ -340,7 +340,7 @@ def advance_task_observations(
         up_since=_up_since_by_task(progress, before, now),
         crashed_at=before.crashed_at,
     )
-    return _with_failures(watch, before, service, progress, settings)
+    return _with_new_task_failures(watch, before, service, progress, settings)
 
 
 def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: TaskWatch) -> bool:
@@ -348,7 +348,7 @@ def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: 
     new_tasks = progress.good - before.good
     same_tasks = len(new_tasks) <= len((before.good - progress.good) & progress.runs.regular)
     # The bake overlaps the engine's monitor, during which the update is still unfinished.
-    return same_tasks and _is_all_up(service, progress) and service.update not in PAUSED
+    return same_tasks and _are_all_tasks_up(service, progress) and service.update not in PAUSED
 
 
 def _up_since_by_task(
@@ -377,7 +377,7 @@ def _up_since_by_task(
     return start_times
 
 
-def _with_failures(
+def _with_new_task_failures(
     watch: TaskWatch,
     before: TaskWatch,
     service: Service,
@@ -398,7 +398,7 @@ def _with_failures(
     for task in progress.starts.tasks:
         if task.id not in new_failures or task.failed_to_start:
             continue
-        if _is_of_former_release(task, service, progress):
+        if _is_task_of_former_release(task, service, progress):
             continue  # a faulty release goes on failing until its correction has replaced it
         life = now - before.up_since.get(task.id, now)
         is_of_update = (
@@ -414,12 +414,12 @@ def _with_failures(
     return watch
 
 
-def _is_of_former_release(task: Task, service: Service, progress: RolloutProgress) -> bool:
+def _is_task_of_former_release(task: Task, service: Service, progress: RolloutProgress) -> bool:
     newest = max(progress.starts.tasks, key=attrgetter("created"))
     return task.release != newest.release and task.created < service.update_started
 
 
-def _is_all_up(service: Service, progress: RolloutProgress) -> bool:
+def _are_all_tasks_up(service: Service, progress: RolloutProgress) -> bool:
     """Return whether exactly the wanted tasks run, whether or not the update is finished."""
     return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
@@ -451,10 +451,10 @@ def _stuck_and_idle_seconds(
     counts the other seconds in which no further task came up.
     """
     starts = progress.starts
-    if starts.with_start_error and starts.starting:
+    if starts.tasks_with_start_error and starts.starting:
         # One observation cannot show whether the starting tasks will fail to start too.
         return before.stuck, before.idle + gap
-    if starts.with_start_error and not starts.has_any_exited:
+    if starts.tasks_with_start_error and not starts.has_any_exited:
         return before.stuck + gap, before.idle
     if before.stuck:
         return 0.0, 0.0  # tasks can start again, and get the whole timeout
@@ -468,7 +468,7 @@ MAX_STOP_CHECK_DELAY = 1.0
 """The shortest and longest delay, in seconds, before checking again whether a task has stopped."""
 
 
-def next_task_stop_check_at(service: Service, watch: TaskWatch, now: float) -> float:
+def next_check_for_stopped_tasks_at(service: Service, watch: TaskWatch, now: float) -> float:
     """Return when to check again whether old tasks have stopped: the engine sends no event.
 
     Each delay is a quarter of the time that has passed since the engine finished the update.
@@ -477,7 +477,7 @@ def next_task_stop_check_at(service: Service, watch: TaskWatch, now: float) -> f
     return now + min(max(waited / 4, MIN_STOP_CHECK_DELAY), MAX_STOP_CHECK_DELAY)
 
 
-def leaves_in_flight_at(
+def stops_counting_as_in_flight_at(
     service: Service, tasks: Iterable[Task], watch: TaskWatch, memory: Memory, now: float
 ) -> float:
     """Return when a converged service stops counting towards ``max_in_flight``.
@@ -516,6 +516,6 @@ Progress = RolloutProgress
 on_trial = candidate_version_ids
 is_coming_back = is_missing_task_starting
 watched = advance_task_observations
-end_looked_for_at = next_task_stop_check_at
-settled_at = leaves_in_flight_at
+end_looked_for_at = next_check_for_stopped_tasks_at
+settled_at = stops_counting_as_in_flight_at
 time_left = seconds_until_timeout

@@ -14,7 +14,7 @@ from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import hand_made_base_names
 
@@ -53,7 +53,9 @@ def is_rolled_back_by_swarm(service: Service) -> bool:
     return service.update in ROLLED_BACK and service.previous is None
 
 
-def last_rollout(service: Service, target: SecretTarget) -> tuple[SecretVersion | None, float]:
+def last_rollout_version_and_time(
+    service: Service, target: SecretTarget
+) -> tuple[SecretVersion | None, float]:
     """Return the version that the bridge last moved a service to, and when; None and 0 if none."""
     latest, started = None, 0.0
     for version in target.all_versions:
@@ -63,13 +65,13 @@ def last_rollout(service: Service, target: SecretTarget) -> tuple[SecretVersion 
     return latest, started
 
 
-def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
+def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
     """Return the ids of the hand-made Docker secrets, by the secret name that their name suggests.
 
     A Docker secret may be listed under several names. Those that a bridge manages, or that serve as
     an alias, are left out.
     """
-    return grouped(
+    return group_by_key(
         (name, secret.id)
         for secret in swarm.secrets
         if not (swarm.is_managed(secret.id) or secret.id in swarm.alias_by_id)
@@ -77,7 +79,7 @@ def hand_made_by_name(swarm: SwarmView) -> HandMadeIdsByName:
     )
 
 
-def latest_retired_use(
+def latest_use_of_retired_version(
     service: Service, target: SecretTarget, swarm: SwarmView, hand_made: HandMadeIdsByName
 ) -> RetiredVersionUse | None:
     """Return the latest case in which somebody gave a service a retired version.
@@ -86,7 +88,7 @@ def latest_retired_use(
     """
     uses = []
     for secret_id, since in _retirement_times(service, target, hand_made).items():
-        if use := _find_use(secret_id, since, service, target, swarm):
+        if use := _find_use_of_retired_version(secret_id, since, service, target, swarm):
             uses.append(use)
     return max(uses, key=lambda use: (use.started, use.name), default=None)
 
@@ -98,7 +100,7 @@ def _retirement_times(
 
     This covers the secret's retired versions, and hand-made secrets that a good version replaced.
     """
-    last_rolled_to, _ = last_rollout(service, target)
+    last_rolled_to, _ = last_rollout_version_and_time(service, target)
     retired = {}
     for version in target.all_versions:
         since = _retired_since(version, target)
@@ -139,19 +141,23 @@ def _retired_since(version: SecretVersion, target: SecretTarget) -> float | None
     return min(good_times)
 
 
-def _find_use(
+def _find_use_of_retired_version(
     secret_id: str, since: float, service: Service, target: SecretTarget, swarm: SwarmView
 ) -> RetiredVersionUse | None:
     tasks = [t for t in swarm.tasks_by_service.get(service.id, ()) if secret_id in t.secret_ids]
     if not tasks and secret_id not in service.secret_ids:
         return None
-    _, rolled_at = last_rollout(service, target)
+    _, rolled_at = last_rollout_version_and_time(service, target)
     since = max(since, rolled_at + _LABEL_PRECISION)
     name = swarm.secret_by_id[secret_id].name
     # A hand-made secret that is used alongside a version is another file: no rotation replaced it.
     others = {version.id for version in target.all_versions} - {secret_id}
     if secret_id in service.secret_ids:
-        return None if others & service.secret_ids else _use_in_spec(name, since, service)
+        return (
+            None
+            if others & service.secret_ids
+            else _use_of_retired_version_in_spec(name, since, service)
+        )
     created = max((task.created for task in tasks if not others & task.secret_ids), default=0.0)
     if created <= since:
         return None
@@ -161,7 +167,9 @@ def _find_use(
     return RetiredVersionUse(name=name, started=created)
 
 
-def _use_in_spec(name: str, since: float, service: Service) -> RetiredVersionUse | None:
+def _use_of_retired_version_in_spec(
+    name: str, since: float, service: Service
+) -> RetiredVersionUse | None:
     if service.update in ROLLED_BACK:
         return None  # a rollback is no deploy, whether Swarm's or an operator's
     started = service.update_started or service.written
@@ -169,5 +177,7 @@ def _use_in_spec(name: str, since: float, service: Service) -> RetiredVersionUse
 
 
 # Former names, which are released.
+last_rollout = last_rollout_version_and_time
+hand_made_by_name = hand_made_secret_ids_by_name
 RetiredUse = RetiredVersionUse
-retired_use = latest_retired_use
+retired_use = latest_use_of_retired_version

@@ -16,7 +16,7 @@ def has_lost_a_file(
     if service.update in ROLLED_BACK:
         return False
     if files.references:
-        return _has_lost_one_of_several(service, files, target, swarm)
+        return _has_lost_one_of_several_files(service, files, target, swarm)
     working = [
         version
         for version in target.all_versions
@@ -34,7 +34,7 @@ def has_lost_a_file(
     return any(working_ids & task.secret_ids for task in tasks)
 
 
-def _has_lost_one_of_several(
+def _has_lost_one_of_several_files(
     service: Service, files: ServiceFiles, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     lacking = {entry.file for entry in files.adds} - {ref.file for ref in files.references}

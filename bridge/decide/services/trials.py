@@ -15,7 +15,7 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.services.progress import MAX_OBSERVATION_GAP
 from bridge.decide.services.workers import run_seconds_needed_for_proof, worker_exits_of
-from bridge.model.cycle.memory import AliasTrial
+from bridge.model.cycle.memory import TimeOnAliasedVersion
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -28,7 +28,7 @@ _SLOW_START_SECONDS = 90.0
 """Total seconds in the state ``starting`` which show that deploys leave tasks no time to start."""
 
 
-def alias_trials_of(context: Context) -> dict[tuple[str, str], AliasTrial]:
+def times_on_aliased_versions(context: Context) -> dict[tuple[str, str], TimeOnAliasedVersion]:
     """Return how long each service has run on each new version of a secret with an alias.
 
     The keys are pairs of service id and version id. The result is kept in memory, so that the next
@@ -42,26 +42,28 @@ def alias_trials_of(context: Context) -> dict[tuple[str, str], AliasTrial]:
     trials = {}
     for service_id, version_id in keys:
         service, version = swarm.service_by_id.get(service_id), swarm.version_by_id.get(version_id)
-        if service and version and _is_on_trial(version, service):
-            trial = before.get((service_id, version_id), AliasTrial(looked=context.now))
-            trials[service_id, version_id] = _advance_trial(trial, service, version, context)
+        if service and version and _is_version_still_being_tried(version, service):
+            trial = before.get((service_id, version_id), TimeOnAliasedVersion(looked=context.now))
+            trials[service_id, version_id] = _with_elapsed_time_added(
+                trial, service, version, context
+            )
     return trials
 
 
-def _is_on_trial(version: SecretVersion, service: Service) -> bool:
+def _is_version_still_being_tried(version: SecretVersion, service: Service) -> bool:
     if version.failed_services or version.is_quarantined_for(service.id):
         return version.has_a_try_left(service.id) and version.is_rolling_to(service.id)
     return not version.is_rollout_complete
 
 
-def _advance_trial(
-    trial: AliasTrial, service: Service, version: SecretVersion, context: Context
-) -> AliasTrial:
+def _with_elapsed_time_added(
+    trial: TimeOnAliasedVersion, service: Service, version: SecretVersion, context: Context
+) -> TimeOnAliasedVersion:
     now = context.now
     if service.torn:
         return trial
     if version.id not in service.secret_ids:
-        return AliasTrial(
+        return TimeOnAliasedVersion(
             earlier=trial.earlier + trial.current,
             looked=now,
             starting=trial.starting,
@@ -80,15 +82,17 @@ def _advance_trial(
     return replace(trial, looked=now, is_in_spec=True)
 
 
-def alias_trial_of(service: Service, version: SecretVersion, context: Context) -> AliasTrial:
+def time_on_aliased_version(
+    service: Service, version: SecretVersion, context: Context
+) -> TimeOnAliasedVersion:
     """Return how long a service has run on a version, across rollouts that deploys interrupted.
 
     The times are 0 if a task has exited by itself on the version, unless that was a worker
     finishing a run of normal length.
     """
     trial = context.memory.trials.get((service.id, version.id))
-    if trial is None or irregular_exits(service, version, context):
-        return AliasTrial(looked=context.now)
+    if trial is None or tasks_with_unexpected_exits(service, version, context):
+        return TimeOnAliasedVersion(looked=context.now)
     return trial
 
 
@@ -98,7 +102,7 @@ def has_baked_between_deploys(service: Service, version: SecretVersion, context:
     Deploys may have interrupted its rollouts, so their times are added up. The sum must reach both
     ``rollout.bake`` and the service's ``monitor``.
     """
-    trial = alias_trial_of(service, version, context)
+    trial = time_on_aliased_version(service, version, context)
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
 
 
@@ -120,34 +124,42 @@ def can_be_proved_only_via_alias(
     service: Service, version: SecretVersion, context: Context
 ) -> bool:
     """Return whether deploys keep replacing a version's tasks before one can prove it."""
-    if deploys_block_start(service, version, context):
+    if do_deploys_keep_tasks_from_starting(service, version, context):
         return True
-    if not _is_interrupted_repeatedly(service, version, context):
+    if not _is_rollout_interrupted_repeatedly(service, version, context):
         return False
     has_baked = has_baked_between_deploys(service, version, context)
     return has_baked and needs_proof_beyond_bake(service, version, context)
 
 
-def deploys_block_start(service: Service, version: SecretVersion, context: Context) -> bool:
+def do_deploys_keep_tasks_from_starting(
+    service: Service, version: SecretVersion, context: Context
+) -> bool:
     """Return whether deploys keep replacing a version's tasks while they are still starting."""
-    if version.deploys_block_start_on(service.id):
+    if version.do_deploys_keep_replacing_tasks(service.id):
         return True
-    if not _is_interrupted_repeatedly(service, version, context) or version.has_baked(service.id):
+    if not _is_rollout_interrupted_repeatedly(service, version, context) or version.has_baked(
+        service.id
+    ):
         return False
-    is_slow = alias_trial_of(service, version, context).starting >= _SLOW_START_SECONDS
+    is_slow = time_on_aliased_version(service, version, context).starting >= _SLOW_START_SECONDS
     return is_slow and not has_baked_between_deploys(service, version, context)
 
 
-def _is_interrupted_repeatedly(service: Service, version: SecretVersion, context: Context) -> bool:
-    trial = alias_trial_of(service, version, context)
+def _is_rollout_interrupted_repeatedly(
+    service: Service, version: SecretVersion, context: Context
+) -> bool:
+    trial = time_on_aliased_version(service, version, context)
     has_just_been_cut = trial.is_in_spec and version.id not in service.secret_ids
     return trial.interruptions + has_just_been_cut >= _MAX_INTERRUPTIONS
 
 
-def irregular_exits(service: Service, version: SecretVersion, context: Context) -> list[Task]:
+def tasks_with_unexpected_exits(
+    service: Service, version: SecretVersion, context: Context
+) -> list[Task]:
     """Return the tasks that exited by themselves on a version, except a worker's normal runs."""
     exited = tasks_exited_on(service, version, context.swarm)
-    return worker_exits_of(service, context).without_regular(exited)
+    return worker_exits_of(service, context).without_normal_exits(exited)
 
 
 def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
@@ -166,6 +178,7 @@ def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: Sw
 
 
 # Former names, which are released.
-trials_of = alias_trials_of
-trial_of = alias_trial_of
+irregular_exits = tasks_with_unexpected_exits
+trials_of = times_on_aliased_versions
+trial_of = time_on_aliased_version
 tasks_ended_on = tasks_exited_on

@@ -10,13 +10,13 @@ from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
-from bridge.model.swarm.task_history import CleanRun, ExitExpectation
+from bridge.model.swarm.task_history import ExitExpectation, RunWithExitCode0
 from bridge.model.swarm.view import SwarmView
 
 
-def exits_excused_by_guess(
+def runs_assumed_to_be_worker_runs(
     service: Service, swarm: SwarmView, having: Collection[str] = ()
-) -> list[CleanRun]:
+) -> list[RunWithExitCode0]:
     """Return the exits with 0 that would be failures if the service turned out to be a server.
 
     The service has no ``kind``, and the bridge only guesses that it is a worker.
@@ -55,7 +55,7 @@ def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
     return any(runs_by_slot) and seems_a_worker(service, swarm)
 
 
-def unconfirmed_blocks_wait(version: SecretVersion, swarm: SwarmView) -> bool:
+def must_wait_until_version_is_confirmed(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether `vault-bridge wait` must keep waiting because a version is not confirmed.
 
     The version's label ``unconfirmed`` names the services of unknown kind that have yet to show
@@ -65,7 +65,7 @@ def unconfirmed_blocks_wait(version: SecretVersion, swarm: SwarmView) -> bool:
     if version.unconfirmed is None:
         return False
     users = swarm.services_by_secret.get(version.id, ())
-    if not version.is_proved or any(version.is_unconfirmed_by(user.name) for user in users):
+    if not version.is_proved or any(version.awaits_confirmation_from(user.name) for user in users):
         return True
     versions = swarm.versions_of(version.instance, version.secret)
     return any(other.order < version.order for other in versions)

@@ -111,7 +111,7 @@ def start_obstacle_of(
     starts = observed.progress.starts
     if observed.progress.converged or observed.watch.died or starts.has_any_exited:
         return None  # a process has started
-    if observed.watch.keeps_vanishing and not starts.with_start_error:
+    if observed.watch.keeps_vanishing and not starts.tasks_with_start_error:
         return None  # processes have started, and Swarm has forgotten them
     up = sum(task.running for task in observed.tasks if not task.lost)
     if observed.progress.reaches_no_node:
@@ -125,12 +125,14 @@ def start_obstacle_of(
     elif _may_yet_start(service, observed, blocked, failure):
         return None
 
-    if not starts.with_start_error:
+    if not starts.tasks_with_start_error:
         return StartObstacle(Reason.CANNOT_START, f"no task was started ({failure})", up)
-    error = max(starts.with_start_error, key=lambda task: task.seen).error
+    error = max(starts.tasks_with_start_error, key=lambda task: task.seen).error
     tasks_run = "task runs" if up == 1 else "tasks run"
     return StartObstacle(
-        block_reason(error), f"{error}; {up} of {service.desired_tasks} {tasks_run}", up
+        reason_for_task_start_error(error),
+        f"{error}; {up} of {service.desired_tasks} {tasks_run}",
+        up,
     )
 
 
@@ -139,7 +141,7 @@ def _may_yet_start(
 ) -> bool:
     """Return whether Swarm still has time to retry failed starts, or to place pending tasks."""
     starts = observed.progress.starts
-    if not starts.with_start_error:
+    if not starts.tasks_with_start_error:
         # Without an error, only a task that waited until the timeout counts as unable to start.
         timed_out = failure and any(task.unstarted for task in starts.tasks)
         return bool(starts.starting) or not timed_out
@@ -151,7 +153,7 @@ def _may_yet_start(
     return bool(starts.starting) or not waited
 
 
-def block_reason(error: str) -> Reason:
+def reason_for_task_start_error(error: str) -> Reason:
     """Return the ``Reason`` that fits the error of a task that did not start."""
     if error.startswith("no suitable node") or any(
         phrase in error for phrase in _STEPS_BY_SCHEDULER_ERROR
@@ -176,11 +178,11 @@ def steps_for_error(service: Service, error: str) -> Steps:
     for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
-            return (*helpful, *_steps_for_abandoned_task(service), RETRY_AT_ONCE)
+            return (*helpful, *_steps_if_swarm_stopped_scheduling(service), RETRY_AT_ONCE)
     return ()
 
 
-def _steps_for_abandoned_task(service: Service) -> Steps:
+def _steps_if_swarm_stopped_scheduling(service: Service) -> Steps:
     """Return the advice to force an update if Swarm no longer tries to place a task; else empty.
 
     Swarm stops trying after a service update that starts no task, such as an unchanged deploy.

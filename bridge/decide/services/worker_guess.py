@@ -16,7 +16,7 @@ from math import ceil
 
 from bridge.decide.context import Context
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
-from bridge.model.swarm.task_history import CleanRun, TaskHistory, TaskOutcome
+from bridge.model.swarm.task_history import RunWithExitCode0, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import UPTIME
 
@@ -43,7 +43,7 @@ def guess_usual_run_seconds(
     history: TaskHistory,
     context: Context,
     usual: float,
-    runs: Sequence[CleanRun] | None,
+    runs: Sequence[RunWithExitCode0] | None,
     up_for: float,
 ) -> float:
     """Guess whether a service is a worker: return its normal run length if so, and otherwise 0.
@@ -56,7 +56,7 @@ def guess_usual_run_seconds(
         up_for: The seconds for which the service's oldest running task has been up.
     """
     service = history.service
-    record = context.swarm.latest_record(service)
+    record = context.swarm.latest_rollout_record(service)
     recorded = record.run if record else 0.0
     if runs is None:
         return usual
@@ -89,7 +89,9 @@ def _may_be_a_stopped_server(history: TaskHistory) -> bool:
     )
 
 
-def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Sequence[CleanRun]:
+def without_single_long_run(
+    service: Service, runs: Sequence[RunWithExitCode0]
+) -> Sequence[RunWithExitCode0]:
     """Return one replica's runs, leaving out a long run if it is the only long one.
 
     That run may be the uptime of a server that somebody stopped. A run is long if it lasted at
@@ -104,7 +106,9 @@ def without_single_long_run(service: Service, runs: Sequence[CleanRun]) -> Seque
     return short if len(runs) - len(short) == 1 else runs
 
 
-def runs_look_like_worker(service: Service, runs_by_slot: Sequence[Sequence[CleanRun]]) -> bool:
+def runs_look_like_worker(
+    service: Service, runs_by_slot: Sequence[Sequence[RunWithExitCode0]]
+) -> bool:
     """Return whether a service's spec and runs alone suggest a worker, without a rollout record."""
     if service.looks_like_server or not any(runs_by_slot):
         return False
@@ -126,7 +130,7 @@ def has_long_restart_delay(service: Service) -> bool:
 
 
 def _has_outlasted_earlier_runs(
-    service: Service, runs: Sequence[CleanRun], recorded: float, up_for: float
+    service: Service, runs: Sequence[RunWithExitCode0], recorded: float, up_for: float
 ) -> bool:
     """Return whether a service seems to be a server, since a task far outlasts earlier runs."""
     longest = max((run.seconds for run in runs), default=recorded)
@@ -144,7 +148,7 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
     The evidence is a task that stayed up clearly longer than those that keep exiting.
     """
     service = history.service
-    longest, repeated = _longest_and_repeated_run(history)
+    longest, repeated = _longest_and_repeated_run_seconds(history)
     if not longest:
         return False
     uptime = stored_uptime(service, context.swarm)
@@ -160,7 +164,7 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
     return longest > clearly_longer and up_for > RECENT_FAILURE_SECONDS
 
 
-def _longest_and_repeated_run(history: TaskHistory) -> tuple[float, float]:
+def _longest_and_repeated_run_seconds(history: TaskHistory) -> tuple[float, float]:
     """Return the seconds of the longest run, and the greatest length that a slot reached twice.
 
     If a slot's runs took 900, 20 and 15 s, the result is ``(900, 20)``. The longest run alone says
@@ -188,7 +192,7 @@ def longest_known_uptime(service: Service, context: Context) -> int:
 
 def stored_uptime(service: Service, swarm: SwarmView) -> int:
     """Return the longest uptime of a service's tasks that is stored in labels, in seconds."""
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     uptime = record.uptime if record else 0
     for secret in filter(None, map(swarm.secret_by_id.get, service.secret_ids)):
         with suppress(ValueError):

@@ -40,7 +40,7 @@ from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind, Ser
 from bridge.model.swarm.task_history import (
     EXIT_OUTCOMES,
     FAILURE_OUTCOMES,
-    CleanRun,
+    RunWithExitCode0,
     Slot,
     TaskHistory,
 )
@@ -86,9 +86,11 @@ class WorkerExits:
     until: float | None = None
     exited: frozenset[str] = frozenset()
 
-    def without_regular(self, tasks: Iterable[Task]) -> list[Task]:
+    def without_normal_exits(self, tasks: Iterable[Task]) -> list[Task]:
         """Return the tasks, except those that exited with 0 after a run of normal length."""
         return [task for task in tasks if task.id not in self.regular]
+
+    without_regular = without_normal_exits  # released name
 
 
 NO_WORKER_EXITS = WorkerExits()
@@ -100,7 +102,7 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     runs_by_slot = history.runs_by_slot()
     if not any(runs_by_slot):
         return NO_WORKER_EXITS
-    record = context.swarm.latest_record(service)
+    record = context.swarm.latest_rollout_record(service)
     if not _is_worker(service, record, runs_by_slot):
         return NO_WORKER_EXITS
 
@@ -111,10 +113,10 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     resting: dict[str, float] = {}
     slots = [slot.without_reverted_updates() for slot in history.slots]
     for slot, runs in zip(slots, runs_by_slot, strict=True):
-        regular.update(_regular_exits(slot, runs, expected))
-        resting |= _task_between_runs(service, slot, regular, context.now)
+        regular.update(_ids_of_tasks_that_exited_normally(slot, runs, expected))
+        resting |= _task_counted_as_up_between_runs(service, slot, regular, context.now)
 
-    if _must_be_seen_running(service, record, context.swarm):
+    if _must_see_task_run_to_trust_its_exit(service, record, context.swarm):
         watch = context.memory.watches.get(service.id)
         seen_running = watch.good if watch else frozenset()
         unseen = regular - seen_running
@@ -123,7 +125,7 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
         usual=usual,
         regular=frozenset(regular),
         resting=frozenset(resting),
-        early=_exits_early(service, runs_by_slot, usual),
+        early=_does_worker_keep_exiting_early(service, runs_by_slot, usual),
         until=min(resting.values(), default=None),
         exited=frozenset(run.task.id for runs in runs_by_slot for run in runs),
     )
@@ -132,7 +134,7 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
 def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
     """Return whether a service is known or guessed to be a worker, even before any rollout."""
     runs_by_slot = swarm.history_of(service).runs_by_slot()
-    if _is_worker(service, swarm.latest_record(service), runs_by_slot):
+    if _is_worker(service, swarm.latest_rollout_record(service), runs_by_slot):
         return True
     is_guessed = not (
         service.runs_to_completion or service.configured_kind or service.presumed_kind
@@ -141,7 +143,7 @@ def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
 
 
 def _is_worker(
-    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[CleanRun]]
+    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[RunWithExitCode0]]
 ) -> bool:
     """Return whether a service whose tasks have exited with 0 is known to do so by design."""
     if service.runs_to_completion:
@@ -157,7 +159,7 @@ def _is_worker(
 
 def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
     """Return the length of a worker's longest known run, in whole seconds; 0 if none is known."""
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     runs = [run for runs in runs_by_slot for run in without_single_long_run(service, runs)]
     certain = [run for run in runs if not run.uncertainty]
@@ -186,7 +188,7 @@ def run_seconds_needed_for_proof(
     history = swarm.history_of(service)
     if not service.desired_tasks:
         return 0.0
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     if not _is_worker(service, record, history.runs_by_slot()):
         return 0.0
     tasks = [task for task in history.tasks if version_ids <= task.secret_ids]
@@ -194,7 +196,9 @@ def run_seconds_needed_for_proof(
         return 0.0
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
-    return _uptime_that_counts_as_proof(service, _run_to_outlast(service, record, swarm), timeout)
+    return _uptime_that_counts_as_proof(
+        service, _run_seconds_to_outlast(service, record, swarm), timeout
+    )
 
 
 def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
@@ -213,13 +217,13 @@ def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: floa
     return _OUTLAST_FACTOR * longest
 
 
-def _run_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmView) -> float:
+def _run_seconds_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmView) -> float:
     if record and service.looks_like_server and service.configured_kind is None:
         return record.run  # a longer one may be a server's, which an outage has ended
     return longest_run_seconds(service, swarm)
 
 
-def shortest_regular_run(usual: float) -> float:
+def min_seconds_of_normal_run(usual: float) -> float:
     """Return the fewest seconds that a worker must run for its exit with 0 to count as normal.
 
     ``usual`` is the normal length of its runs. The result is 0 if that is itself too short to tell
@@ -233,11 +237,13 @@ def shortest_regular_run(usual: float) -> float:
     )
 
 
-def _is_long_enough(run: CleanRun, usual: float) -> bool:
-    return max(run.seconds, 0.0) >= shortest_regular_run(usual)
+def _is_long_enough(run: RunWithExitCode0, usual: float) -> bool:
+    return max(run.seconds, 0.0) >= min_seconds_of_normal_run(usual)
 
 
-def _regular_exits(slot: Slot, runs: Iterable[CleanRun], usual: float) -> list[str]:
+def _ids_of_tasks_that_exited_normally(
+    slot: Slot, runs: Iterable[RunWithExitCode0], usual: float
+) -> list[str]:
     """Return the ids of a slot's tasks that finished a run of normal length, newest first.
 
     Only those since the slot's last failure or too short run count. ``usual`` is the normal length
@@ -253,8 +259,8 @@ def _regular_exits(slot: Slot, runs: Iterable[CleanRun], usual: float) -> list[s
     return regular
 
 
-def _exits_early(
-    service: Service, runs_by_slot: Iterable[Sequence[CleanRun]], usual: float
+def _does_worker_keep_exiting_early(
+    service: Service, runs_by_slot: Iterable[Sequence[RunWithExitCode0]], usual: float
 ) -> bool:
     early = False
     for runs in runs_by_slot:
@@ -265,11 +271,15 @@ def _exits_early(
     return early
 
 
-def _runs_on_current_spec(service: Service, runs: Iterable[CleanRun]) -> list[CleanRun]:
+def _runs_on_current_spec(
+    service: Service, runs: Iterable[RunWithExitCode0]
+) -> list[RunWithExitCode0]:
     return [run for run in runs if service.secret_ids <= run.task.secret_ids]
 
 
-def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: SwarmView) -> bool:
+def _must_see_task_run_to_trust_its_exit(
+    service: Service, record: RollRecord | None, swarm: SwarmView
+) -> bool:
     """Return whether a worker counts as up between runs only if the bridge saw its last task run.
 
     Exit code 0 is not enough, since a task that the engine stops for never becoming healthy has it
@@ -289,7 +299,7 @@ def _must_be_seen_running(service: Service, record: RollRecord | None, swarm: Sw
     )
 
 
-def _task_between_runs(
+def _task_counted_as_up_between_runs(
     service: Service, slot: Slot, regular: Collection[str], now: float
 ) -> dict[str, float]:
     """Return the task that counts as up while a slot waits for a worker's next run.
@@ -339,9 +349,9 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
     if service.presumed_kind and context.now >= kind_unknown_until(service, swarm, is_leaving=True):
         return 0.0
     history = swarm.history_of(service)
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     recorded = record.run if record else 0.0
-    runs: list[CleanRun] | None = None
+    runs: list[RunWithExitCode0] | None = None
     if measure:
         runs = [
             run for runs in history.runs_by_slot() for run in _runs_on_current_spec(service, runs)
@@ -381,7 +391,9 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
     return uptime if is_news else None
 
 
-def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: float) -> float:
+def _measured_run_seconds(
+    service: Service, runs: Sequence[RunWithExitCode0], recorded: float
+) -> float:
     """Return the normal length of a worker's run, in seconds: that of the shortest of ``runs``.
 
     ``recorded`` is the length that was stored at the previous rollout, and is used if there are no
@@ -394,7 +406,7 @@ def _measured_run_seconds(service: Service, runs: Sequence[CleanRun], recorded: 
     return usual
 
 
-def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[CleanRun]:
+def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[RunWithExitCode0]:
     """Return the runs that a faulty version cannot have caused.
 
     Runs on a version that is quarantined or being rolled out are left out. So are immediate exits,
@@ -424,7 +436,7 @@ def _longest_uptime(history: TaskHistory, now: float) -> float:
     return max((0.0, *(now - task.seen for task in running)))
 
 
-def _shortest_run_seconds(runs: Sequence[CleanRun]) -> float:
+def _shortest_run_seconds(runs: Sequence[RunWithExitCode0]) -> float:
     """Return the whole seconds of the shortest run; at least 1, since 0 stands for a server."""
     if all(run.uncertainty for run in runs):
         shortest = min(run.seconds for run in runs)

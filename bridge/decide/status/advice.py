@@ -47,7 +47,7 @@ def advice_steps_for(
         service: The service to advise on; by default all that the cause applies to.
     """
     cause = cause or condition.root_reason
-    steps = _helpful_steps(condition, cause, service)
+    steps = _helpful_advice_for_cause(condition, cause, service)
     if not steps:
         return ()
     if cause == Reason.SERVICE_UNHEALTHY:
@@ -55,7 +55,7 @@ def advice_steps_for(
     if condition.pause is not None:
         gates = (Reason.PAUSED, *gates)
     later = (gate for gate in dict.fromkeys(gates) if gate != cause)
-    return join_steps([steps, *(_helpful_steps(condition, gate, "") for gate in later)])
+    return join_steps([steps, *(_helpful_advice_for_cause(condition, gate, "") for gate in later)])
 
 
 def join_steps(parts: Iterable[Steps]) -> Steps:
@@ -70,7 +70,7 @@ def join_steps(parts: Iterable[Steps]) -> Steps:
     return tuple(steps)
 
 
-def steps_for_unchecked(condition: Condition) -> Steps:
+def advice_for_unchecked_credential(condition: Condition) -> Steps:
     """Return the advice for a credential in use that ``precheck``, the test login, is not checking.
 
     The result is empty if the credential is checked, or if no step helps.
@@ -79,7 +79,7 @@ def steps_for_unchecked(condition: Condition) -> Steps:
     return (step,) if step else ()
 
 
-def _helpful_steps(condition: Condition, cause: Reason, service: str) -> Steps:
+def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str) -> Steps:
     if cause == Reason.PAUSED:
         # Skip ``futile_commands``: it lists `resume` only as a way to undo a rollback.
         return (RESUME_ALL,) if condition.pause == "" else USUAL_STEPS[cause]
@@ -88,13 +88,13 @@ def _helpful_steps(condition: Condition, cause: Reason, service: str) -> Steps:
         for case in condition.own_steps
         if case.reason == cause and (not service or case.service in ("", service))
     ]
-    parts = own[:_MAX_SERVICES_WITH_STEPS] or [_usual_steps(condition, cause)]
+    parts = own[:_MAX_SERVICES_WITH_STEPS] or [_standard_advice_for_cause(condition, cause)]
     return join_steps(tuple(_without_useless_steps(part, condition, cause)) for part in parts)
 
 
-def _usual_steps(condition: Condition, cause: Reason) -> Steps:
+def _standard_advice_for_cause(condition: Condition, cause: Reason) -> Steps:
     if cause == Reason.REVOCATION_FAILED and condition.unrevoked:
-        return _revocation_steps(condition.unrevoked[0])
+        return _advice_for_failed_revocation(condition.unrevoked[0])
     if cause == Reason.PATH_MISSING and not condition.versions:
         # The path was never seen, so it is more likely mistyped than lost.
         return CORRECT_PATH, Step("write the secret", Write(), when="the path is right")
@@ -104,7 +104,7 @@ def _usual_steps(condition: Condition, cause: Reason) -> Steps:
     return USUAL_STEPS.get(cause, ())
 
 
-def _revocation_steps(credential: UnrevokedCredential) -> Steps:
+def _advice_for_failed_revocation(credential: UnrevokedCredential) -> Steps:
     user = credential.user or f"of v{credential.version}"
     if not credential.lease:
         return failed_revocation_steps(user)
@@ -120,14 +120,14 @@ def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) ->
     """
     follows = False
     for step in steps:
-        if step.applies_to(condition.kind) and not _is_useless(step, condition, cause):
+        if step.applies_to(condition.kind) and not _is_step_useless(step, condition, cause):
             yield replace(step, then=True) if follows else step
             follows = False
         elif step.then:
             follows = True
 
 
-def _is_useless(step: Step, condition: Condition, cause: Reason) -> bool:
+def _is_step_useless(step: Step, condition: Condition, cause: Reason) -> bool:
     match step.action:
         case Command(to=None, for_all=False) as command:
             return command.name_with_flag in condition.futile_commands

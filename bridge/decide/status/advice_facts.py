@@ -15,11 +15,11 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.reporting.unrepaired import steps_to_lift_hold
 from bridge.decide.services.unstarted import steps_for_blocked_rollout
 from bridge.decide.status.status_row import StatusRow
-from bridge.decide.versions.approvals import approval_for
+from bridge.decide.versions.approvals import approval_of_waiting_version
 from bridge.decide.versions.command_messages import retry_moves_a_service
 from bridge.decide.versions.commands import default_rollback_target, is_rolled_back
 from bridge.decide.versions.content_change import why_resync_is_impossible
-from bridge.decide.versions.late_writes import rollback_excluding_write
+from bridge.decide.versions.late_writes import rollback_requested_after_write
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import (
     ALIAS,
@@ -71,21 +71,23 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
     target = row.target
     if target is None:
         return NO_ADVICE
-    is_gated = any(hold.reason.family == ReasonFamily.GATE for hold in row.lasting_holds())
-    approvals = set(_futile_approvals(target, swarm)) if is_gated else set()
+    is_gated = any(
+        hold.reason.family == ReasonFamily.GATE for hold in row.holds_not_lifting_by_themselves()
+    )
+    approvals = set(_futile_approve_commands(target, swarm)) if is_gated else set()
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
         approvals.discard("approve")
-        if target.current and rollback_excluding_write(target.current, target.mirrors):
+        if target.current and rollback_requested_after_write(target.current, target.mirrors):
             approvals.add("approve")
     return AdviceFacts(
         pause=next((name for name in ("", row.name) if name in swarm.pauses), None),
         held_by=tuple(dict.fromkeys(hold.reason for _, hold in row.holds_on_failing_services())),
-        futile_commands=_interned_set(*_futile_commands(target, swarm), *sorted(approvals)),
-        existing_settings=_interned_set(*settings_already_made(target.secret)),
+        futile_commands=_cached_frozenset(*_futile_commands(target, swarm), *sorted(approvals)),
+        existing_settings=_cached_frozenset(*settings_already_configured(target.secret)),
     )
 
 
-def rule_specific_steps(
+def advice_attached_by_rules(
     row: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
     """Return the advice that rules have attached to a secret's holds, notices and services.
@@ -125,7 +127,7 @@ def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], S
         yield (hold.reason, hold.service), steps
 
 
-def why_correction_is_unusable(secret: str, holds: Iterable[Hold]) -> Reason | None:
+def why_new_content_is_refused(secret: str, holds: Iterable[Hold]) -> Reason | None:
     """Return the reason why the content of a secret's new version is refused; None if it is not.
 
     An operator may write a corrected value after a failure, and misspell a field. Without this
@@ -135,7 +137,7 @@ def why_correction_is_unusable(secret: str, holds: Iterable[Hold]) -> Reason | N
     return next((reason for reason in reasons if reason.family == ReasonFamily.CONTENT), None)
 
 
-def with_unusable_correction_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
+def with_refused_content_as_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
     """Set the cause of a ``Degraded`` condition if ``holds`` show that a new value was refused.
 
     A condition that has a cause already is returned unchanged. Commands use this for holds that
@@ -143,7 +145,7 @@ def with_unusable_correction_cause(condition: Condition, holds: Iterable[Hold]) 
     """
     if condition.state != State.DEGRADED or condition.cause:
         return condition
-    return replace(condition, cause=why_correction_is_unusable(condition.name, holds))
+    return replace(condition, cause=why_new_content_is_refused(condition.name, holds))
 
 
 def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[UnrevokedCredential]:
@@ -164,7 +166,7 @@ def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[U
 
 
 @cache
-def _interned_set(*members: _Member) -> frozenset[_Member]:
+def _cached_frozenset(*members: _Member) -> frozenset[_Member]:
     """Return a cached frozenset, to save memory: thousands of secrets share a few distinct sets."""
     return frozenset(members)
 
@@ -180,7 +182,7 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
     former = default_rollback_target(versions, pending, facts_of=target.facts_of)
     if former is None or former != default_rollback_target(versions, pending):
         yield RequestCommand.ROLLBACK
-    elif _is_newest_in_use(former, versions, swarm):
+    elif _is_newest_version_in_use(former, versions, swarm):
         yield RequestCommand.ROLLBACK  # the newer version is held, or services have left it again
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
@@ -195,13 +197,13 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
         yield RequestCommand.RESYNC
 
 
-def _is_newest_in_use(
+def _is_newest_version_in_use(
     version: SecretVersion, versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> bool:
     return version == next((v for v in versions if v.id in swarm.services_by_secret), None)
 
 
-def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
+def _futile_approve_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
     """Yield each form of ``approve``, plain or with a flag, that would find nothing to approve."""
     plain = Approval(version=0, created="", at="", why="", by="")
     forms = {
@@ -210,11 +212,11 @@ def _futile_approvals(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
         Command("approve", flag="outside-windows"): replace(plain, outside_windows=True),
     }
     for command, terms in forms.items():
-        if approval_for(terms, target.mirrors, swarm) is None:
+        if approval_of_waiting_version(terms, target.mirrors, swarm) is None:
             yield command.name_with_flag
 
 
-def settings_already_made(secret: DesiredSecret) -> Iterator[Setting]:
+def settings_already_configured(secret: DesiredSecret) -> Iterator[Setting]:
     """Yield the settings that the secret already has, so that no advice suggests them."""
     if secret.aliases:
         yield ALIAS

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import first_expiry, has_lost_credential
-from bridge.decide.status.advice_facts import why_correction_is_unusable
+from bridge.decide.credentials.expiry import earliest_credential_expiry, has_lost_credential
+from bridge.decide.status.advice_facts import why_new_content_is_refused
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.status_row import StatusRow
 from bridge.model.cycle.conditions import Hold
@@ -36,27 +36,27 @@ def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) ->
     shown = findings.shown
     if shown.reason == Reason.UP_TO_DATE:
         return None
-    for cause in _candidate_causes(row, findings, context):
+    for cause in _possible_root_causes(row, findings, context):
         if cause not in (None, shown.reason):
             return cause
     return None
 
 
-def _candidate_causes(
+def _possible_root_causes(
     row: StatusRow, findings: SecretFindings, context: Context
 ) -> Iterator[Reason | None]:
     """Yield the possible causes, the most urgent first; a check that finds none may yield None."""
     shown = findings.shown
     if row.target and shown.state in (State.HELD, State.DEGRADED):
-        yield _why_no_working_value(row, findings, context)
+        yield _why_services_lack_working_value(row, findings, context)
     yield _why_revocation_fails(row, shown)
     if _unmanaged_alias_notice(row, shown):
         yield Reason.ALIAS_UNMANAGED
-    if _stale_deploys_being_repaired(row, shown):
+    if _notices_of_stale_deploys_in_repair(row, shown):
         yield Reason.STALE_DEPLOY
     yield _why_credential_expires(row, findings)
     if shown.state == State.DEGRADED:
-        yield why_correction_is_unusable(row.name, row.lasting_holds())
+        yield why_new_content_is_refused(row.name, row.holds_not_lifting_by_themselves())
 
 
 def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
@@ -65,7 +65,7 @@ def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -
     These are stale deploys, credentials that no longer work, and a Docker secret that has the
     alias's name but is not managed by the bridge.
     """
-    parts = [notice.message for notice in _stale_deploys_being_repaired(row, shown)]
+    parts = [notice.message for notice in _notices_of_stale_deploys_in_repair(row, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
         parts += _dead_credential_messages(row)
     parts.append(message)
@@ -101,7 +101,7 @@ def _unmanaged_alias_notice(row: StatusRow, shown: StatusFinding) -> Hold | None
     return next(reversed(row.notices_for(Reason.ALIAS_UNMANAGED)), None)
 
 
-def _stale_deploys_being_repaired(row: StatusRow, shown: StatusFinding) -> list[Hold]:
+def _notices_of_stale_deploys_in_repair(row: StatusRow, shown: StatusFinding) -> list[Hold]:
     """Return the secret's ``StaleDeploy`` notices, if its rollout is repairing a stale deploy."""
     if shown.state != State.ROLLING:
         return []
@@ -111,11 +111,11 @@ def _stale_deploys_being_repaired(row: StatusRow, shown: StatusFinding) -> list[
     return notices if any(notice.waits for notice in notices) else []
 
 
-def _why_no_working_value(
+def _why_services_lack_working_value(
     row: StatusRow, findings: SecretFindings, context: Context
 ) -> Reason | None:
     shown = findings.shown
-    obstacle = _obstacle_to_new_value(row, context)
+    obstacle = _hold_blocking_next_version(row, context)
     inner = (obstacle.cause or obstacle.reason) if obstacle else None
     # Services need a new credential, so the cause is whatever blocks that credential.
     if has_lost_credential(row.deadlines) or shown.reason == Reason.LEASE_ENDING:
@@ -130,7 +130,7 @@ def _why_no_working_value(
     # A withdrawal is not the cause: the version had failed before it was withdrawn.
     if inner is None or inner.alert == Alert.NO or inner.family == ReasonFamily.WITHDRAWN:
         return None
-    return inner if _calls_for_new_value(shown.reason) else None
+    return inner if _is_fixed_by_new_value(shown.reason) else None
 
 
 def _why_tasks_fail(row: StatusRow) -> Reason | None:
@@ -140,12 +140,14 @@ def _why_tasks_fail(row: StatusRow) -> Reason | None:
     return Reason.LEASE_VANISHED if row.has_service_with_lost_credential() else None
 
 
-def _calls_for_new_value(reason: Reason) -> bool:
+def _is_fixed_by_new_value(reason: Reason) -> bool:
     return reason.family == ReasonFamily.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
 def _first_expiry_alarm(row: StatusRow) -> Hold | None:
-    return next((h for h in row.lasting_holds() if h.reason == Reason.LEASE_ENDING), None)
+    return next(
+        (h for h in row.holds_not_lifting_by_themselves() if h.reason == Reason.LEASE_ENDING), None
+    )
 
 
 def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None:
@@ -157,7 +159,7 @@ def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None
     """
     if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NO_ALERT_REASONS:
         return None
-    for hold in row.lasting_holds():
+    for hold in row.holds_not_lifting_by_themselves():
         if hold.reason == Reason.REVOCATION_FAILED:
             return hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
     return None
@@ -175,17 +177,17 @@ def _why_credential_expires(row: StatusRow, findings: SecretFindings) -> Reason 
     return None
 
 
-def expiry_to_show(row: StatusRow, context: Context) -> float | None:
+def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | None:
     """Return when the credential in use expires, if its replacement is held up."""
     if not row.deadlines or has_lost_credential(row.deadlines):
         return None
-    obstacle = _obstacle_to_new_value(row, context)
+    obstacle = _hold_blocking_next_version(row, context)
     if row.target is None or _first_expiry_alarm(row) or _hold_lasts_until_expiry(obstacle):
-        return first_expiry(row.deadlines, context)
+        return earliest_credential_expiry(row.deadlines, context)
     return None
 
 
-def _obstacle_to_new_value(row: StatusRow, context: Context) -> Hold | None:
+def _hold_blocking_next_version(row: StatusRow, context: Context) -> Hold | None:
     """Return the hold that keeps a secret's next version from being mirrored or issued.
 
     The result is None if there is no such hold, if it lifts by itself, or if Vault was not asked.

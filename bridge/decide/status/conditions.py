@@ -8,20 +8,24 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import leases_of_removed_entry
 from bridge.decide.status.advice_facts import (
     NO_ADVICE,
+    advice_attached_by_rules,
     advice_facts,
-    rule_specific_steps,
     unrevoked_credentials,
 )
-from bridge.decide.status.causes import expiry_to_show, root_cause_of, with_causes_in_message
+from bridge.decide.status.causes import (
+    expiry_if_replacement_is_held,
+    root_cause_of,
+    with_causes_in_message,
+)
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.lost_tasks import outdated_tasks_on_down_nodes, with_lost_task_warning
 from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.services import service_condition
 from bridge.decide.status.status_row import StatusRow
-from bridge.decide.versions.overdue import oldest_running_version, running_content_created
+from bridge.decide.versions.overdue import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
-from bridge.decide.versions.use import ids_with_needed_value
+from bridge.decide.versions.use import version_ids_with_needed_value
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Condition, HandMadeUse, ServiceCondition
 from bridge.model.cycle.findings import outranked_findings, top_ranked
@@ -61,7 +65,7 @@ def build_condition(
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
     running = oldest_running_version(versions, context.world)
     unused = _unused_versions(target, findings, context) if target else []
-    unused_numbers = _unused_numbers(unused, versions)
+    unused_numbers = _unused_version_numbers(unused, versions)
     advice = NO_ADVICE if _needs_no_advice(row, reason, services) else advice_facts(row, swarm)
     return Condition(
         name=name,
@@ -78,25 +82,25 @@ def build_condition(
         running_version=running.version if running else None,
         versions=_version_numbers(versions, target),
         unused=unused_numbers,
-        running_name=_running_name(running, versions, context),
+        running_name=_running_version_name(running, versions, context),
         version_names=_version_names(versions),
-        unused_names=_unused_names(unused, unused_numbers),
+        unused_names=_unused_version_names(unused, unused_numbers),
         has_files=bool(versions and versions[0].file),
         hand_made=_hand_made_uses(row, versions, context) if context.hand_made else (),
-        rotation=_rotation_name(target, context.instance) if target else "",
-        created=_content_created(versions, target, context),
+        rotation=_name_of_latest_rotation(target, context.instance) if target else "",
+        created=_content_date_of_running_version(versions, target, context),
         changed=last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
         overdue=row.is_overdue,
         leases=row.leases if target else leases_of_removed_entry(row.leases, row.deadlines),
         has_lost_credential=row.has_service_with_lost_credential(),
-        deadline=expiry_to_show(row, context),
+        deadline=expiry_if_replacement_is_held(row, context),
         unrevoked=tuple(unrevoked_credentials(row.holds, swarm)),
         pause=advice.pause,
         held_by=advice.held_by,
         futile_commands=advice.futile_commands,
         configured=advice.existing_settings,
-        own_steps=rule_specific_steps(row, services, context),
+        own_steps=advice_attached_by_rules(row, services, context),
     )
 
 
@@ -109,7 +113,7 @@ def _hand_made_uses(
         source = versions[0].identity.source
     else:
         return ()
-    hand_made = context.hand_made_of(source)
+    hand_made = context.hand_made_secrets_of(source)
     if source.leased:
         # Each secret of a role has credentials of its own.
         hand_made = tuple(each for each in hand_made if each.secret == row.name)
@@ -150,12 +154,12 @@ def _version_numbers(
     return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
 
 
-def _content_created(
+def _content_date_of_running_version(
     versions: Sequence[SecretVersion], target: SecretTarget | None, context: Context
 ) -> float | None:
     if target is None:
-        return running_content_created(versions, context.world)
-    return running_content_created(versions, context.world, target.secret.never_rotated_files)
+        return oldest_running_content_date(versions, context.world)
+    return oldest_running_content_date(versions, context.world, target.secret.never_rotated_files)
 
 
 def _unused_versions(
@@ -173,14 +177,14 @@ def _unused_versions(
     if not any(version.unused for version in target.all_versions[1:]):
         return []
     newest, *older = target.all_versions
-    hand_made = context.has_hand_made(target.secret.source)
-    needed_ids = ids_with_needed_value(
+    hand_made = context.has_hand_made_secret(target.secret.source)
+    needed_ids = version_ids_with_needed_value(
         newest, older, context.swarm, context.now, has_hand_made=hand_made
     )
     return [v for v in reversed(older) if v.unused and v.id not in needed_ids]
 
 
-def _unused_numbers(
+def _unused_version_numbers(
     unused: Sequence[SecretVersion], versions: Sequence[SecretVersion]
 ) -> tuple[int, ...]:
     if not unused:
@@ -198,14 +202,14 @@ def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]
     return tuple(version.name for version in reversed(versions))
 
 
-def _unused_names(
+def _unused_version_names(
     unused: Sequence[SecretVersion], numbers: Sequence[int]
 ) -> tuple[VersionName, ...]:
     # While one hand-made value is needed, another may be a duplicate of it that no label links.
     return tuple(version.name for version in unused if version.identity.version in numbers)
 
 
-def _running_name(
+def _running_version_name(
     running: Identity | None, versions: Sequence[SecretVersion], context: Context
 ) -> VersionName | None:
     for version in reversed(versions):
@@ -214,9 +218,9 @@ def _running_name(
     return None
 
 
-def _rotation_name(target: SecretTarget, instance: str) -> str:
+def _name_of_latest_rotation(target: SecretTarget, instance: str) -> str:
     """Return the name that identifies the rotation to a secret's newest version, or else ``""``."""
-    identity = _newest_identity(target)
+    identity = _identity_of_newest_version(target)
     if identity is None:
         return ""
     if target.mirrors and target.mirrors[0].identity == identity:
@@ -224,7 +228,7 @@ def _rotation_name(target: SecretTarget, instance: str) -> str:
     return rotation_name(instance, target.secret.name, identity)
 
 
-def _newest_identity(target: SecretTarget) -> Identity | None:
+def _identity_of_newest_version(target: SecretTarget) -> Identity | None:
     if isinstance(target.create, MintGeneration):
         return Identity(
             target.create.source, ROLE_PATH_CREATED, target.create.version, ROLE_PATH_CREATED

@@ -7,7 +7,10 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
 from bridge.decide.credentials.expiry import alarm_finding
-from bridge.decide.status.refusals import refusal_blocking_next_version, refusal_hold
+from bridge.decide.status.refusals import (
+    hold_for_refused_write,
+    refused_write_blocking_next_version,
+)
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget
@@ -58,8 +61,8 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
     refusal = None
     is_unknown = context.vault.inferred and row.vault_version is None
     if is_unknown or delivery.state == State.ROLLING:
-        refusal = refusal_blocking_next_version(row.name, context.swarm)
-    refused = refusal_hold(row.name, refusal) if refusal else None
+        refusal = refused_write_blocking_next_version(row.name, context.swarm)
+    refused = hold_for_refused_write(row.name, refusal) if refusal else None
     if refused:
         of_secret.append(refused.as_finding(Rank.REFUSED))
 
@@ -78,12 +81,12 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
         rank_for_service, rank_for_secret = _RANKS_OF_NON_BLOCKING_HOLDS[hold.reason]
         finding = hold.as_finding(rank_for_service)
         later.setdefault(hold.service, []).append(finding)
-        of_services.append(_as_secret_finding(finding, rank_for_secret))
+        of_services.append(_service_finding_for_secret(finding, rank_for_secret))
     for notice in row.notices:
         if notice.reason == Reason.HAND_MADE_IN_USE:
             finding = notice.as_finding(Rank.KEEPS_HAND_MADE, State.SYNCED)
             later.setdefault(notice.service, []).append(finding)
-            of_services.append(_as_secret_finding(finding, Rank.HAND_MADE_WARNING))
+            of_services.append(_service_finding_for_secret(finding, Rank.HAND_MADE_WARNING))
 
     of_secret += row.non_rollout_findings
     return SecretFindings(
@@ -131,16 +134,16 @@ def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
     for service in row.services:
         finding = top_ranked(service.findings)
         if finding.state == State.DEGRADED:
-            yield _as_secret_finding(finding, Rank.SERVICE_DEGRADED)
+            yield _service_finding_for_secret(finding, Rank.SERVICE_DEGRADED)
         elif finding.state == State.HELD and hold and hold.waits:
-            yield _as_secret_finding(finding, Rank.SERVICE_HELD_MEANWHILE)
+            yield _service_finding_for_secret(finding, Rank.SERVICE_HELD_MEANWHILE)
         elif finding.state == State.HELD:
-            yield _as_secret_finding(finding, Rank.SERVICE_HELD)
+            yield _service_finding_for_secret(finding, Rank.SERVICE_HELD)
         elif finding.state == State.ROLLING:
-            yield _as_secret_finding(finding, Rank.SERVICE_ROLLING)
+            yield _service_finding_for_secret(finding, Rank.SERVICE_ROLLING)
 
 
-def _as_secret_finding(finding: StatusFinding, rank: Rank) -> StatusFinding:
+def _service_finding_for_secret(finding: StatusFinding, rank: Rank) -> StatusFinding:
     message = finding.message
     if message and not finding.is_named:
         message = f"{finding.service}: {message}"
@@ -187,7 +190,7 @@ def _finding_of_version_hold(hold: Hold) -> StatusFinding:
 def _holds_on_next_rollout(name: str, context: Context) -> Iterator[tuple[Rank, Reason, str]]:
     if pause := pause_of(context.swarm.pauses, name):
         yield Rank.PAUSED, Reason.PAUSED, pause.text
-    if context.has_lost_state:
+    if context.is_state_config_lost:
         yield Rank.STATE_LOST, Reason.STATE_LOST, STATE_LOST_MESSAGE
     audit = context.swarm.audit
     if audit and audit.holds:

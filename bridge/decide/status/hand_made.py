@@ -21,15 +21,15 @@ from bridge.model.configuration.hand_made_names import match_name
 from bridge.model.cycle.conditions import HandMadeUse, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.same_content import same_value_ids
+from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import adoption_steps
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 
 
-def report_hand_made(
+def report_hand_made_secrets_in_use(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Decision:
     """Report each service that uses a hand-made Docker secret which no rollout will replace.
@@ -39,8 +39,8 @@ def report_hand_made(
     """
     holds: list[Hold] = []
     notices: list[Hold] = []
-    for (name, service_id), kept in grouped(
-        _still_used_hand_made(hand_made, instance, swarm)
+    for (name, service_id), kept in group_by_key(
+        _hand_made_secrets_left_in_use(hand_made, instance, swarm)
     ).items():
         service, versions = swarm.service_by_id[service_id], swarm.versions_of(instance, name)
         names = " and ".join(sorted(each.docker_secret.name for each in kept))
@@ -49,9 +49,9 @@ def report_hand_made(
             service=service.name,
             reason=Reason.HAND_MADE_IN_USE,
             message=f"it has the hand-made {names}, which no rotation replaces",
-            steps=_advice_steps(kept[0], service, versions),
+            steps=_advice_for_hand_made_secret(kept[0], service, versions),
         )
-        if any(_was_rotated_after(each.docker_secret, versions) for each in kept):
+        if any(_was_rotated_since_creation_of(each.docker_secret, versions) for each in kept):
             message = f"it still has the hand-made {names}, although Vault has a newer value"
             holds.append(replace(report, message=message))
         else:
@@ -67,7 +67,7 @@ def hand_made_uses(
     for each in hand_made:
         docker_secret = each.docker_secret
         users = swarm.services_by_secret.get(docker_secret.id, ())
-        under_alias = swarm.hand_made_under_alias(each.entry) if each.entry else ()
+        under_alias = swarm.hand_made_secrets_with_alias_name(each.entry) if each.entry else ()
         uses.append(
             HandMadeUse(
                 secret=each.secret,
@@ -79,7 +79,7 @@ def hand_made_uses(
     return tuple(uses)
 
 
-def _still_used_hand_made(
+def _hand_made_secrets_left_in_use(
     hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
 ) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
     """Yield the hand-made Docker secrets that services use and that no rollout will replace.
@@ -120,7 +120,9 @@ def _is_handled_by_rollout(
     return files.hold is not None or any(ref.secret_id == secret_id for ref in files.references)
 
 
-def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVersion]) -> bool:
+def _was_rotated_since_creation_of(
+    docker_secret: DockerSecret, versions: Sequence[SecretVersion]
+) -> bool:
     """Return whether the secret was rotated after the hand-made Docker secret was created.
 
     If the bridge knows no former value to compare with, any later write to the Vault path counts.
@@ -132,7 +134,7 @@ def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVer
     if current.identity.source.leased:
         return current.identity.version > 1 and current.created > docker_secret.created
 
-    same_ids = same_value_ids(current, older)
+    same_ids = version_ids_with_same_value(current, older)
     same = [v for v in usable if v.id in same_ids or v.identity == current.identity]
     first = min(same, key=by_order)
     # The label still knows of a former value whose version was pruned.
@@ -146,7 +148,7 @@ def _was_rotated_after(docker_secret: DockerSecret, versions: Sequence[SecretVer
     return is_later_write and parse_seconds(first.identity.created) > docker_secret.created
 
 
-def _advice_steps(
+def _advice_for_hand_made_secret(
     hand_made: HandMadeSecret, service: Service, versions: Sequence[SecretVersion]
 ) -> Steps:
     entry, docker_secret = hand_made.entry, hand_made.docker_secret

@@ -21,14 +21,15 @@ def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
         return True
     if (
         binding.current
-        and binding.current.id in _dead_ids(binding, rollout) | binding.target.presumed_expired_ids
+        and binding.current.id
+        in _invalid_credential_ids(binding, rollout) | binding.target.presumed_expired_ids
     ):
         return True
     # Swarm starts no task while any of the spec's secrets is removed.
     return any(other.names_removed_secret for other in rollout.bindings.values())
 
 
-def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
+def invalid_credential_of_service(rollout: ServiceRollout, secret: str) -> SecretVersion | None:
     """Return the credential that no longer works and still affects a service; None if none does.
 
     Either the service still has that credential, or it is being updated to the replacement and
@@ -37,7 +38,7 @@ def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | Non
     binding = rollout.bindings[secret]
     if binding.current is None or binding.current.leased is None:
         return None
-    if binding.current.id in _dead_ids(binding, rollout):
+    if binding.current.id in _invalid_credential_ids(binding, rollout):
         return binding.current
     if not rollout.status.lacks_tasks:
         return None
@@ -45,13 +46,13 @@ def dead_credential(rollout: ServiceRollout, secret: str) -> SecretVersion | Non
     change = next((c for c in rollout.status.changes if c.secret == secret), None)
     if change is None or change.was_deferred:
         return None  # the former credential of a service at 0 is revoked without harm
-    dead_ids = change.baseline_ids & _dead_ids(binding, rollout)
+    dead_ids = change.baseline_ids & _invalid_credential_ids(binding, rollout)
     return next(
         (version for version in binding.target.all_versions if version.id in dead_ids), None
     )
 
 
-def _dead_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:
+def _invalid_credential_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:
     """Return the ids of a secret's credentials that no longer work."""
     dead_ids = set(binding.target.ended)
     if not rollout.context.vault.inferred:

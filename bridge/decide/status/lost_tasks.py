@@ -12,7 +12,7 @@ from bridge.decide.context import Context
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Task
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 
 _MAX_TASKS_IN_MESSAGE = 10
 """Most tasks that a message lists for one node."""
@@ -53,14 +53,16 @@ def with_lost_task_warning(
     """
     if not tasks or shown.state != State.SYNCED:
         return shown.reason, shown.message
-    by_node = grouped((swarm.node_names.get(task.node, task.node), task) for task in tasks)
-    warnings: list[str] = [_warning(node, by_node[node], swarm) for node in sorted(by_node)]
+    by_node = group_by_key((swarm.node_names.get(task.node, task.node), task) for task in tasks)
+    warnings: list[str] = [
+        _warning_about_down_node(node, by_node[node], swarm) for node in sorted(by_node)
+    ]
     message = "; ".join(filter(None, (shown.message, *warnings)))
     reason = Reason.NODE_LOST if shown.reason == Reason.UP_TO_DATE else shown.reason
     return reason, message
 
 
-def _warning(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:
+def _warning_about_down_node(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:
     names = sorted(
         f"task {task.id[:_SHORT_ID_LENGTH]} of {_service_name(task, swarm)}" for task in tasks
     )

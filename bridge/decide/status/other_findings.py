@@ -12,7 +12,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 
 _RANK_BY_WARNING = {
     Reason.OVERDUE: Rank.OVERDUE,
@@ -51,18 +51,20 @@ def non_rollout_findings(
             yield hold.as_finding(Rank.REQUEST_REFUSED, State.SYNCED)
     for notice in reversed(aliases.notices):
         yield notice.as_finding(Rank.ALIAS_WARNING, State.SYNCED)
-    for rank, notice in _warnings(targets, decision.notices, context):
+    for rank, notice in _ranked_warnings(targets, decision.notices, context):
         yield notice.as_finding(rank, State.SYNCED)
 
 
-def _warnings(
+def _ranked_warnings(
     targets: Sequence[SecretTarget], notices: Sequence[Hold], context: Context
 ) -> Iterator[tuple[Rank, Hold]]:
     for notice in notices:
         if notice.reason in _RANK_BY_WARNING:
             yield _RANK_BY_WARNING[notice.reason], notice
     # One deploy usually hits several services, and the warning names them all.
-    deploys = grouped((n.secret, n.message) for n in notices if n.reason == Reason.STALE_DEPLOY)
+    deploys = group_by_key(
+        (n.secret, n.message) for n in notices if n.reason == Reason.STALE_DEPLOY
+    )
     for name, messages in deploys.items():
         message = "; ".join(messages)
         yield Rank.STALE_DEPLOY, Hold(secret=name, reason=Reason.STALE_DEPLOY, message=message)

@@ -4,7 +4,7 @@ When a server refuses an action, the leader keeps a backoff in its memory and tr
 Commands run in their own processes, so `status` would show that change as in progress for ever.
 The leader therefore stores one ``RefusedWrite`` for each such secret in the state config.
 
-``refusals_to_store`` chooses what the leader stores. The other public functions read it back.
+``refused_writes_to_store`` chooses what the leader stores. The other public functions read it back.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.refused_adoptions import is_final_adoption_refusal
+from bridge.decide.versions.refused_adoptions import is_adoption_refused_by_guard
 from bridge.former_paths import retired_names
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import Chain, TendGeneration, action_key, affected_names
@@ -28,7 +28,7 @@ TRANSIENT_FAILURES_TO_STORE = 4
 """Consecutive failures after which even a transient error is stored: somebody may have to act."""
 
 
-def refusals_to_store(
+def refused_writes_to_store(
     names: frozenset[str], chains: Iterable[Chain], context: Context, holds: Iterable[Hold] = ()
 ) -> Mapping[str, RefusedWrite]:
     """Return the writes that Vault or Docker keeps refusing, by secret name, for the state config.
@@ -47,8 +47,8 @@ def refusals_to_store(
     # Collect what is refused now. A failed revocation yields to a refusal that delays a version.
     unrevoked = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED and hold.cause]
     refused = {hold.secret: RefusedWrite(hold.reason, hold.message, "", ()) for hold in unrevoked}
-    backoffs = _unreported_backoffs(context.memory, unrevoked, chains)
-    refused |= _refusals_from_backoffs(backoffs, names)
+    backoffs = _backoffs_not_reported_by_holds(context.memory, unrevoked, chains)
+    refused |= _refused_writes_from_backoffs(backoffs, names)
 
     # Keep a stored refusal while its action is tried again, as by a new leader without backoffs.
     stored = context.swarm.refusals
@@ -78,7 +78,7 @@ def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
     return names
 
 
-def _unreported_backoffs(
+def _backoffs_not_reported_by_holds(
     memory: Memory, unrevoked: Iterable[Hold], chains: Iterable[Chain]
 ) -> dict[str, Backoff]:
     """Return the backoffs of failed actions, without those of revocations that a hold reports.
@@ -96,7 +96,7 @@ def _unreported_backoffs(
     return backoffs
 
 
-def _refusals_from_backoffs(
+def _refused_writes_from_backoffs(
     backoffs: Mapping[str, Backoff], names: frozenset[str]
 ) -> dict[str, RefusedWrite]:
     """Return a record of the refused write for each secret in ``names`` whose action keeps failing.
@@ -110,7 +110,7 @@ def _refusals_from_backoffs(
             continue  # a transient error is usually gone by the next try
         if backoff.reason == Reason.REVOCATION_FAILED:
             continue  # it is final, so it is recorded on the version and not retried
-        if is_final_adoption_refusal(key, backoff):
+        if is_adoption_refused_by_guard(key, backoff):
             continue  # it would show the rollouts of the next minutes as held
         services = (backoff.service,) if backoff.service else ()
         for name in names & set(backoff.secrets):
@@ -125,7 +125,7 @@ def _refusals_from_backoffs(
     return by_name
 
 
-def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Hold]:
+def holds_for_stored_revocation_failures(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[Hold]:
     """Yield a hold for each failed revocation that the leader has stored in the state config.
 
     A secret that already has such a hold in ``holds`` is skipped.
@@ -137,13 +137,13 @@ def stored_revocation_holds(holds: Iterable[Hold], swarm: SwarmView) -> Iterator
             yield Hold(secret=name, reason=stored.reason, message=stored.text, steps=steps)
 
 
-def refusal_hold(name: str, refusal: RefusedWrite) -> Hold:
+def hold_for_refused_write(name: str, refusal: RefusedWrite) -> Hold:
     """Return a hold saying that Vault or Docker keeps refusing a write for the secret ``name``."""
     service = refusal.services[0] if refusal.services else ""
     return Hold(secret=name, reason=refusal.reason, message=refusal.text, service=service)
 
 
-def refusal_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
+def refused_write_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
     """Return the write for a secret that a server keeps refusing, as the leader has recorded it.
 
     The result is None if there is none. A failed revocation does not count, because it does not
@@ -157,4 +157,4 @@ __getattr__ = retired_names(__name__)
 
 
 # Former names, which are released.
-refusals = refusals_to_store
+refusals = refused_writes_to_store

@@ -51,7 +51,7 @@ def service_condition(
         error=shown.error,
         steps=shown.steps,
         outranked=tuple(map(with_plain_message, outranked_findings(service_row.findings, shown))),
-        hidden_failure=_hidden_failure(service_row, shown, status),
+        hidden_failure=_failure_not_shown_in_status(service_row, shown, status),
         version_name=_version_name(service_row, service, versions) if service else None,
     )
 
@@ -68,7 +68,7 @@ def _shown_task_counts(
     # The service has no version to count, and 0/2 would read as an outage.
     tasks = swarm.tasks_by_service.get(service.id, ())
     running = sum(task.running and not task.lost for task in tasks)
-    return _interned_counts(running, service.desired_tasks)
+    return _cached_task_count_pair(running, service.desired_tasks)
 
 
 def _version_name(
@@ -80,7 +80,7 @@ def _version_name(
     return None
 
 
-def _hidden_failure(
+def _failure_not_shown_in_status(
     service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
     """Return the failure of a service whose status shows something else, such as an update.
@@ -104,10 +104,10 @@ def task_counts(
     version_ids = service.secret_ids.intersection(version.id for version in versions)
     tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
     ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
-    return _interned_counts(ready, service.desired_tasks)
+    return _cached_task_count_pair(ready, service.desired_tasks)
 
 
 @lru_cache(maxsize=1024)
-def _interned_counts(ready: int, desired: int) -> tuple[int, int]:
+def _cached_task_count_pair(ready: int, desired: int) -> tuple[int, int]:
     """Return a cached pair, to save memory: thousands of conditions have the same counts."""
     return ready, desired

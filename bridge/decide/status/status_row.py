@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import CredentialDeadline
 from bridge.decide.credentials.expiry import has_lost_credential
-from bridge.decide.rollout.reporting.unrepaired import withholds_update
+from bridge.decide.rollout.reporting.unrepaired import may_delay_update_for_long
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.status.lockouts import dead_credential, is_broken_until_updated
+from bridge.decide.status.lockouts import invalid_credential_of_service, is_broken_until_updated
 from bridge.decide.versions.overdue import MaxAgeDeadline
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import AskedBy
@@ -81,7 +81,7 @@ class StatusRow:
         """Whether the content in use is older than ``max_age``."""
         return self.age is not None and self.age.notice is not None
 
-    def lasting_holds(self) -> list[Hold]:
+    def holds_not_lifting_by_themselves(self) -> list[Hold]:
         """Return the holds that do not lift by themselves."""
         return [hold for hold in self.holds if not hold.waits]
 
@@ -90,7 +90,11 @@ class StatusRow:
 
         Holds that lift by themselves are left out.
         """
-        holds = [hold for hold in self.lasting_holds() if withholds_update(hold)]
+        holds = [
+            hold
+            for hold in self.holds_not_lifting_by_themselves()
+            if may_delay_update_for_long(hold)
+        ]
         if not holds:
             return []
         failing = {
@@ -135,9 +139,9 @@ def services_of_secret(
         number = current.identity.version if current else None
         origin = origins.get(name, AskedBy.REFERENCE)
         findings = rollout.findings[secret.name]
-        is_failing = bool(findings) and rollout.failure_on(secret.name) is not None
+        is_failing = bool(findings) and rollout.top_failure_for_secret(secret.name) is not None
         is_broken = is_failing and is_broken_until_updated(rollout, secret.name)
-        dead = dead_credential(rollout, secret.name)
+        dead = invalid_credential_of_service(rollout, secret.name)
         services.append(
             ServiceOfSecret(
                 name,
@@ -152,7 +156,7 @@ def services_of_secret(
     return services + [service for service in without if service.name not in served]
 
 
-def unserved_services(
+def services_unable_to_get_secret(
     holds: Iterable[Hold], context: Context
 ) -> Mapping[str, Sequence[ServiceOfSecret]]:
     """Return the services that should get a secret but cannot, by secret name.
@@ -169,7 +173,7 @@ def unserved_services(
     return by_secret
 
 
-def with_hand_made_services(
+def with_services_on_hand_made_secret(
     services: Sequence[ServiceOfSecret], reports: Iterable[Hold]
 ) -> Sequence[ServiceOfSecret]:
     """Return ``services``, plus those that have the secret only as a hand-made Docker secret.

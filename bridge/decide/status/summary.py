@@ -19,17 +19,20 @@ from bridge.decide.status.conditions import build_condition
 from bridge.decide.status.findings import SecretFindings, findings_of
 from bridge.decide.status.other_findings import non_rollout_findings
 from bridge.decide.status.plain_messages import with_plain_message
-from bridge.decide.status.refusals import refusals_to_store, stored_revocation_holds
+from bridge.decide.status.refusals import (
+    holds_for_stored_revocation_failures,
+    refused_writes_to_store,
+)
 from bridge.decide.status.status_row import (
     StatusRow,
     services_of_secret,
-    unserved_services,
-    with_hand_made_services,
+    services_unable_to_get_secret,
+    with_services_on_hand_made_secret,
 )
 from bridge.decide.status.vault_errors import vault_errors_to_publish
 from bridge.decide.versions.choose import VersionDecision
 from bridge.decide.versions.content_change import content_change_notices
-from bridge.decide.versions.flaw_warnings import flaw_warnings
+from bridge.decide.versions.flaw_warnings import damaged_first_value_warnings
 from bridge.decide.versions.overdue import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.former_paths import retired_names
@@ -39,7 +42,7 @@ from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 
 
 def assemble_plan(
@@ -62,11 +65,14 @@ def assemble_plan(
     overdue = [age.notice for age in ages.values() if age.notice]
     decision = replace(
         decision,
-        holds=(*decision.holds, *stored_revocation_holds(decision.holds, context.swarm)),
+        holds=(
+            *decision.holds,
+            *holds_for_stored_revocation_failures(decision.holds, context.swarm),
+        ),
         notices=(
             *decision.notices,
             *content_change_notices(targets).values(),
-            *flaw_warnings(targets),
+            *damaged_first_value_warnings(targets),
             *overdue,
         ),
     )
@@ -88,7 +94,7 @@ def assemble_plan(
     holds = list(decision.holds)
     for row in rows:
         findings = findings_of(row, context)
-        further = tuple(_stored_holds(row, findings))
+        further = tuple(_holds_for_pause_and_refused_write(row, findings))
         holds += further
         complete = replace(row, holds=(*row.holds, *further)) if further else row
         conditions.append(build_condition(complete, findings, services.rollouts, context))
@@ -100,18 +106,18 @@ def assemble_plan(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
         holds=tuple(map(with_plain_message, holds)),
         conditions=tuple(conditions),
-        notices=tuple(n for n in decision.notices if not _is_only_for_status(n, context)),
+        notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
         wake_at=_next_wakeup(decision, ages.values(), context),
         rolling=moving or decision.ending,
         moving=moving,
         doubtful=_secrets_to_read_again(versions.targets, deadlines),
-        refusals=refusals_to_store(names, wanted, context, decision.holds),
+        refusals=refused_writes_to_store(names, wanted, context, decision.holds),
         verifications=services.verifications,
         seen=with_expiry_in_outage_message(
             vault_errors_to_publish(versions.unlimited, context), deadlines, context
         ),
         rollouts=services.rollouts,
-        unconfirmed=_unconfirmed_generation_ids(generations),
+        unconfirmed=_generation_ids_not_known_to_work(generations),
     )
 
 
@@ -137,11 +143,11 @@ def _status_rows(
         if hold.secret not in target_by_name and hold.secret not in context.unconfigured_versions:
             unmet.setdefault(hold.secret, hold)
 
-    without = unserved_services(decision.holds, context)
-    findings = grouped((finding.secret, finding) for finding in reported)
-    holds = grouped((hold.secret, hold) for hold in decision.holds)
-    notices = grouped((notice.secret, notice) for notice in decision.notices)
-    deadlines_by_name = grouped((deadline.secret, deadline) for deadline in deadlines)
+    without = services_unable_to_get_secret(decision.holds, context)
+    findings = group_by_key((finding.secret, finding) for finding in reported)
+    holds = group_by_key((hold.secret, hold) for hold in decision.holds)
+    notices = group_by_key((notice.secret, notice) for notice in decision.notices)
+    deadlines_by_name = group_by_key((deadline.secret, deadline) for deadline in deadlines)
     alarms = {hold.secret: hold for hold in decision.holds if hold.reason == Reason.LEASE_ENDING}
     outages = dict(services_at_risk_in_outage(deadlines, alarms, context))
     for name in (*target_by_name, *sorted(context.unconfigured_versions), *unmet):
@@ -150,7 +156,7 @@ def _status_rows(
         if target:
             own_services = services_of_secret(target, services.users[name], own_services)
         if context.hand_made:
-            own_services = with_hand_made_services(
+            own_services = with_services_on_hand_made_secret(
                 own_services, (*holds.get(name, ()), *notices.get(name, ()))
             )
         yield StatusRow(
@@ -169,14 +175,14 @@ def _status_rows(
         )
 
 
-def _stored_holds(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
+def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
     """Yield the holds that a secret gets from the state config: a refused write, and a pause.
 
     A write that a server keeps refusing is reported only if all other holds of the secret lift by
     themselves. The pause is reported only if no hold names it yet, and the secret is ``Degraded``
     or its version is set aside.
     """
-    if findings.refusal and not row.lasting_holds():
+    if findings.refusal and not row.holds_not_lifting_by_themselves():
         yield findings.refusal
     # Whoever fixes the service, or writes a better version, must know that no rollout will follow.
     shown = findings.shown
@@ -189,14 +195,14 @@ def _stored_holds(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
 
 def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
     """Yield a hold on all secrets if the state config is gone, or audit evidence is unwritable."""
-    if context.has_lost_state:
+    if context.is_state_config_lost:
         yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)
     audit = context.swarm.audit
     if audit and audit.holds:
         yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
 
 
-def _is_only_for_status(notice: Hold, context: Context) -> bool:
+def _is_notice_only_for_status(notice: Hold, context: Context) -> bool:
     """Return whether a notice should appear in the status, but not in plans or notifications.
 
     That is the notice that the bridge restored a secret file which somebody had removed from a
@@ -215,7 +221,7 @@ def _next_wakeup(
     return min((at for at in times if at > context.now), default=None)
 
 
-def _unconfirmed_generation_ids(generations: Generations) -> frozenset[str]:
+def _generation_ids_not_known_to_work(generations: Generations) -> frozenset[str]:
     """Return the ids of the credentials and certificates that are not known to work at present."""
     unconfirmed = set()
     for generation in (g for of_secret in generations.values() for g in of_secret):
@@ -230,12 +236,12 @@ def _unconfirmed_generation_ids(generations: Generations) -> frozenset[str]:
 def _secrets_to_read_again(
     targets: Iterable[SecretTarget], deadlines: Iterable[CredentialDeadline]
 ) -> frozenset[str]:
-    names = {target.secret.name for target in targets if _needs_confirmation(target)}
+    names = {target.secret.name for target in targets if _needs_second_vault_read(target)}
     names.update(d.secret for d in deadlines if d.generation.stage == GenerationStage.DOUBTFUL)
     return frozenset(names)
 
 
-def _needs_confirmation(target: SecretTarget) -> bool:
+def _needs_second_vault_read(target: SecretTarget) -> bool:
     """Return whether a secret waits for a second read of Vault to confirm the first."""
     holds = (target.hold, *target.unproven.values())
     return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)

@@ -33,7 +33,7 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
                 yield version
 
 
-def with_unchecked_causes(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
+def with_reasons_for_skipped_precheck(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
     """Return the plan with each secret's condition saying why its credential gets no test login.
 
     ``causes`` has that cause by secret name, for the secrets that ``precheck`` is not checking.
@@ -44,7 +44,7 @@ def with_unchecked_causes(plan: Plan, causes: Mapping[str, UncheckedCause]) -> P
     return replace(plan, conditions=tuple(conditions))
 
 
-def with_leaders_precheck_state(
+def with_prechecks_skipped_by_leader(
     plan: Plan, holder: LeaderLeaseHolder | None, desired: Desired, swarm: SwarmView, now: float
 ) -> Plan:
     """Return the plan with the secrets marked whose credential gets no test login (``precheck``).
@@ -54,6 +54,6 @@ def with_leaders_precheck_state(
     is marked.
     """
     if holder and holder.leads(now):
-        return with_unchecked_causes(plan, holder.unchecked)
+        return with_reasons_for_skipped_precheck(plan, holder.unchecked)
     names = (version.secret for version in generations_to_precheck(desired, swarm))
-    return with_unchecked_causes(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))
+    return with_reasons_for_skipped_precheck(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))

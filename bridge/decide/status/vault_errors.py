@@ -15,7 +15,7 @@ from bridge.decide.inputs.trees import tree_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, steps_of
+from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, advice_for_vault_error
 from bridge.model.versions.documents import Unreadable
 
 MAX_PUBLISHED_ERRORS = 200
@@ -49,7 +49,7 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
     if len(errors) > MAX_PUBLISHED_ERRORS:
         first = next(iter(errors.values()))
         message = f"{first.message}, and {len(errors)} more"
-        return {ALL_SECRETS: Unusable(first.reason, message, steps=steps_of(first))}
+        return {ALL_SECRETS: Unusable(first.reason, message, steps=advice_for_vault_error(first))}
 
     # Unresolved names from trees and service labels take the room that is left.
     configured = {target.secret.name for target in targets}
@@ -61,12 +61,12 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
             errors[hold.secret] = Unreadable(hold.reason, hold.message[:MAX_PUBLISHED_TEXT_LENGTH])
 
     # So do the former secrets of trees.
-    for name in islice(_deleted_from_trees(context), MAX_PUBLISHED_ERRORS - len(errors)):
+    for name in islice(_secrets_deleted_from_trees(context), MAX_PUBLISHED_ERRORS - len(errors)):
         errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
     return errors
 
 
-def _deleted_from_trees(context: Context) -> Iterator[str]:
+def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
     """Yield the names of the secrets whose path was deleted from a tree.
 
     Only secrets with an alias, or of a tree that mirrors all its paths, are included. A command

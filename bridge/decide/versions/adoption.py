@@ -65,7 +65,7 @@ def find_adoptable_by_name(
     return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
 
 
-def adoptable_for(
+def adoptable_docker_secrets(
     secret: DesiredSecret,
     instance: str,
     swarm: SwarmView,
@@ -202,7 +202,7 @@ def _adoption_label_writes(
     secret, swarm = target.secret, context.swarm
     order = {version.id: version.order for version in target.mirrors}
     order |= {secret_id: (*identity.order, 0) for secret_id, identity in identities.items()}
-    marks = _quarantine_marks(request, order, swarm)
+    marks = _quarantine_labels_by_version(request, order, swarm)
     if kept := _older_versions_still_used(request, order, swarm):
         # The quarantines go with `resume`, but `wait` must still name these values.
         marks[max(order, key=order.__getitem__)][REPLACES] = write_replaced(kept)
@@ -277,7 +277,7 @@ def _name_of_equal_content(
     return f"no version of {secret.source}"
 
 
-def _quarantine_marks(
+def _quarantine_labels_by_version(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> dict[str, dict[str, str]]:
     """Return the quarantine labels that keep services on their adopted version.
@@ -301,7 +301,7 @@ def _quarantine_marks(
     return marks
 
 
-def steps_after_adoption(target: SecretTarget, mark: Quarantine) -> Steps:
+def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> Steps:
     """Return advice for an operator whose service was left on an older, adopted version.
 
     An adoption restarts no service, so it quarantines the newer versions for such a service. The

@@ -30,7 +30,7 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.marks import FAILURE_CAUSES
-from bridge.model.stored.same_content import same_bytes_ids
+from bridge.model.stored.same_content import version_ids_with_same_bytes
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -84,7 +84,7 @@ def alias_state_of(
     urgent = bool(missing) or (held is not None and _is_unsafe_to_deploy(held, target))
     due = _wanted_version(target, held, partly_proved, context, urgent=urgent)
     returned_to = _version_after_failed_rollback(target, swarm)
-    if returned_to and _prefers_returned_version(returned_to, due):
+    if returned_to and _should_alias_undo_rollback(returned_to, due):
         # The next deploy would bring back the value on which a service has just failed.
         due = returned_to
         urgent = True
@@ -92,7 +92,7 @@ def alias_state_of(
     return _with_needed_changes(aliases, due, target, context) if due else aliases
 
 
-def _prefers_returned_version(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
+def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
     if due is None:
         return True
     if due.is_rollout_complete and not due.quarantined and not returned_to.is_rollout_complete:
@@ -129,7 +129,7 @@ def _with_needed_changes(
     for alias in aliases.present:
         if alias.version_id == due.id:
             continue
-        if not _has_bytes_of(alias, due, target):
+        if not _alias_has_same_bytes(alias, due, target):
             outdated.append(alias)
         elif not alias.is_a_version:
             unchanged.append(alias)
@@ -161,7 +161,7 @@ def _wanted_version(
     *,
     urgent: bool,
 ) -> SecretVersion | None:
-    readable = _removed_but_readable_in_vault(target, context)
+    readable = _removed_ids_still_in_vault(target, context)
     usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
     proven = next((version for version in usable if version.is_rollout_complete), None)
     # After `docker stack rm`, the next deploy must not get an unproven version from the alias:
@@ -207,7 +207,7 @@ def _version_for_urgent_switch(
     return next(iter(available or choices), None)
 
 
-def _removed_but_readable_in_vault(target: SecretTarget, context: Context) -> set[str]:
+def _removed_ids_still_in_vault(target: SecretTarget, context: Context) -> set[str]:
     """Return the ids of versions that were removed from the swarm, but can be read from Vault.
 
     An alias can still get their values. Vault's current version is left out, since the bridge
@@ -271,7 +271,7 @@ def _has_only_jobs_or_zero_replicas(target: SecretTarget, swarm: SwarmView) -> b
     return not any(service.desired_tasks and not service.is_job for service in services)
 
 
-def _has_bytes_of(alias: Alias, version: SecretVersion, target: SecretTarget) -> bool:
+def _alias_has_same_bytes(alias: Alias, version: SecretVersion, target: SecretTarget) -> bool:
     held = next(
         (candidate for candidate in target.all_versions if candidate.id == alias.version_id), None
     )
@@ -280,7 +280,7 @@ def _has_bytes_of(alias: Alias, version: SecretVersion, target: SecretTarget) ->
     older, newer = sorted((held, version), key=by_order)
     if older.files[alias.file].id in newer.unchanged:
         return True
-    return older.id in same_bytes_ids(
+    return older.id in version_ids_with_same_bytes(
         newer, [v for v in target.all_versions if v.order < newer.order]
     )
 

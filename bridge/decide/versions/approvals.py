@@ -12,7 +12,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 
 
-def approval_for(
+def approval_of_waiting_version(
     terms: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Approval | None:
     """Return an operator's approval, bound to the waiting version; None if no version waits.
@@ -75,7 +75,7 @@ def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bo
     return is_newer_than_mirrored(approval.version, approval.created, versions)
 
 
-def is_approval_spent(
+def can_drop_approval(
     approval: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     """Return whether a stored approval is no longer needed, and can be dropped.
@@ -147,8 +147,9 @@ def _has_outdated_consumer(
 
 
 # Former names, which are released.
+approval_for = approval_of_waiting_version
 for_next_generation = approval_of_next_generation
 with_earlier = merge_with_earlier_approval
 passes_windows = is_approved_outside_windows
 successor_passes_windows = may_issue_outside_windows
-is_spent = is_approval_spent
+is_spent = can_drop_approval

@@ -1,7 +1,7 @@
 """Choose the version that each secret should have.
 
 1. ``target`` compares Vault's versions with the mirrored ones.
-2. ``with_missing_confirmed`` waits for a second read before it reports a secret as missing.
+2. ``with_hold_until_second_read`` waits for a second read before it reports a secret as missing.
 3. ``credentials`` adds the usable generations of leased credentials, and those to issue.
 4. ``with_unparsed_secret_hold`` holds a secret whose newest version may be an unreadable Docker
    secret.
@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from bridge.decide.context import Context, backoff_hold, backoff_of
-from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.context import Context, backoff_of, hold_for_backoff
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.versions.content_age import (
     MAX_EARLIER_READS,
     content_date_label_writes,
@@ -59,9 +59,9 @@ def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
         find_target(secret, context.instance, context.world, context.memory, context.now)
         for secret in context.desired.secrets
     ]
-    frozen = many_missing_hold(targets) is not None
+    frozen = hold_if_many_secrets_missing(targets) is not None
     return [
-        with_missing_confirmed(target, context.memory, context.vault) for target in targets
+        with_hold_until_second_read(target, context.memory, context.vault) for target in targets
     ], frozen
 
 
@@ -80,7 +80,7 @@ def choose_versions(
     if context.swarm.unread:
         unlimited = tuple(with_unparsed_secret_hold(target, context.swarm) for target in unlimited)
     chosen = tuple(_with_backoff(target, context) for target in unlimited)
-    missing = many_missing_hold(chosen)
+    missing = hold_if_many_secrets_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
     held = {target.secret.name for target in chosen if target.hold and not target.create}
     strays = (
@@ -88,8 +88,8 @@ def choose_versions(
     )  # I9
     decision = Decision(
         chains=(
-            *independent_chains(*strays, *content_date_label_writes(chosen, context.world)),
-            *_creation_chains(chosen, context),
+            *each_action_in_own_chain(*strays, *content_date_label_writes(chosen, context.world)),
+            *_version_creation_actions(chosen, context),
         ),
         holds=(*([missing] if missing else []), *holds, *unparsed_object_holds(context.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
@@ -117,12 +117,15 @@ def _with_configured_options(target: SecretTarget, context: Context) -> SecretTa
         keepable = [version for version in needed if version.shape == secret.content.shape]
         ids = tuple(version.id for version in keepable)
         return replace(
-            target, create=replace(create, keepable=ids, kept=_substitute_files(keepable, swarm))
+            target,
+            create=replace(
+                create, keepable=ids, kept=_unchanged_files_kept_by_services(keepable, swarm)
+            ),
         )
     return target
 
 
-def _substitute_files(
+def _unchanged_files_kept_by_services(
     versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[str, StoredFile], ...]:
     """Return the older Docker secrets that services keep because a file has not changed.
@@ -174,13 +177,13 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
 
 def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
     """Return the versions that have worked, and are still in use or not yet declared unused."""
-    left_ids = _ids_not_yet_retired(target)
+    left_ids = _unretired_version_ids(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
     return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
 
 
-def _ids_not_yet_retired(target: SecretTarget) -> set[str]:
+def _unretired_version_ids(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that are not yet unused or retired."""
     last_good = next((version for version in target.mirrors if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
@@ -189,10 +192,10 @@ def _ids_not_yet_retired(target: SecretTarget) -> set[str]:
         is_retired = version.leased.is_retiring_or_invalid if version.leased else version.unused
         if (version.id in had_ids or version is last_good) and not is_retired:
             left_ids.add(version.id)
-    return left_ids | _ids_replaced_since_adoption(last_good, target) if last_good else left_ids
+    return left_ids | _replaced_adopted_version_ids(last_good, target) if last_good else left_ids
 
 
-def _ids_replaced_since_adoption(last_good: SecretVersion, target: SecretTarget) -> set[str]:
+def _replaced_adopted_version_ids(last_good: SecretVersion, target: SecretTarget) -> set[str]:
     """Return the ids of the older adopted versions that services still used at the adoption.
 
     A deploy or `resume` may since have moved those services to ``last_good``, the newest version
@@ -228,10 +231,12 @@ def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
         return target
-    return replace(target, create=None, hold=backoff_hold(target.secret.name, "", backoff))
+    return replace(target, create=None, hold=hold_for_backoff(target.secret.name, "", backoff))
 
 
-def _creation_chains(targets: Iterable[SecretTarget], context: Context) -> tuple[Chain, ...]:
+def _version_creation_actions(
+    targets: Iterable[SecretTarget], context: Context
+) -> tuple[Chain, ...]:
     """Return the actions that create the new versions, grouped into chains that run in order.
 
     The state config is created in one chain with the very first versions. Once versions exist, it
@@ -240,7 +245,7 @@ def _creation_chains(targets: Iterable[SecretTarget], context: Context) -> tuple
     creates = [target.create for target in targets if target.create]
     first = not context.swarm.has_state and not any(context.own_versions)
     if not (first and creates):
-        return independent_chains(*creates)
+        return each_action_in_own_chain(*creates)
     return ((NoteState("", {}, {}, Reason.NEW_VERSION, "it is new"), *creates),)
 
 
@@ -251,7 +256,7 @@ MANY_MISSING_THRESHOLD = 3
 """If this many secrets are missing, and at least half of all, Vault as a whole is at fault."""
 
 
-def many_missing_hold(targets: Iterable[SecretTarget]) -> Hold | None:
+def hold_if_many_secrets_missing(targets: Iterable[SecretTarget]) -> Hold | None:
     """Return a hold if many mirrored secrets are missing or forbidden in Vault at once.
 
     The likely cause is a restore of Vault, or a changed policy.
@@ -267,7 +272,7 @@ def many_missing_hold(targets: Iterable[SecretTarget]) -> Hold | None:
     return Hold(secret="", reason=Reason.MANY_MISSING, message=message)
 
 
-def pending_confirmation_of(
+def first_read_of_missing_secret(
     target: SecretTarget, memory: Memory, vault: VaultView
 ) -> PendingConfirmation | None:
     """Return the record of the first read that found a mirrored secret missing in Vault.
@@ -291,13 +296,15 @@ def pending_confirmation_of(
     )
 
 
-def with_missing_confirmed(target: SecretTarget, memory: Memory, vault: VaultView) -> SecretTarget:
+def with_hold_until_second_read(
+    target: SecretTarget, memory: Memory, vault: VaultView
+) -> SecretTarget:
     """Delay the report that a secret is missing in Vault until a second read confirms it.
 
     Until then, the returned target has a hold that only says that the bridge reads again. A restore
     in progress, or a standby that lags, can hide a path for a moment.
     """
-    confirmation = pending_confirmation_of(target, memory, vault)
+    confirmation = first_read_of_missing_secret(target, memory, vault)
     if confirmation is None or target.hold is None or vault.inferred:
         return target
     if target.hold.reason in VAULT_UNAVAILABLE:
@@ -338,10 +345,10 @@ def with_unparsed_secret_hold(target: SecretTarget, swarm: SwarmView) -> SecretT
     That Docker secret could be the newest version.
     """
     name = target.secret.name
-    suspect = next((unread for unread in swarm.unread if unread.may_be_of(name)), None)
+    suspect = next((unread for unread in swarm.unread if unread.may_be_version_of(name)), None)
     if suspect is None:
         return target
-    return replace(target, create=None, unread=True, hold=_not_understood_hold(name, suspect))
+    return replace(target, create=None, unread=True, hold=_unparsed_object_hold(name, suspect))
 
 
 def unparsed_service_hold(name: str, service: str, swarm: SwarmView) -> Hold | None:
@@ -350,10 +357,10 @@ def unparsed_service_hold(name: str, service: str, swarm: SwarmView) -> Hold | N
         unread for unread in swarm.unread if unread.kind == "service" and unread.name == service
     )
     unread = next(matching, None)
-    return _not_understood_hold(name, unread, service) if unread else None
+    return _unparsed_object_hold(name, unread, service) if unread else None
 
 
-def _not_understood_hold(name: str, unread: UnparsedObject, service: str = "") -> Hold:
+def _unparsed_object_hold(name: str, unread: UnparsedObject, service: str = "") -> Hold:
     return Hold(
         secret=name,
         reason=Reason.NOT_UNDERSTOOD,
@@ -364,9 +371,9 @@ def _not_understood_hold(name: str, unread: UnparsedObject, service: str = "") -
 
 # Former names, which are released.
 Versions = VersionDecision
-many_missing = many_missing_hold
-second_look_of = pending_confirmation_of
-with_second_look = with_missing_confirmed
+many_missing = hold_if_many_secrets_missing
+second_look_of = first_read_of_missing_secret
+with_second_look = with_hold_until_second_read
 not_understood = unparsed_object_holds
 with_unread = with_unparsed_secret_hold
 unread_service = unparsed_service_hold

@@ -10,12 +10,12 @@ from bridge.decide.versions.commands import (
     cancelled_commands,
     is_rolled_back,
     merge_with_pending,
-    quarantined_by_operator_for,
     quarantines_lifted_by,
     requested_rollback_target,
-    versions_left_manually,
+    service_ids_with_operator_quarantine,
+    versions_manually_replaced,
 )
-from bridge.decide.versions.held_by_release import held_by_failed_release
+from bridge.decide.versions.held_by_release import updates_held_by_failed_release
 from bridge.decide.versions.sealing import versions_that_sealed_vault
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.stored.history import VersionHistory
@@ -87,7 +87,9 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
 
     A failed version is not rolled out again if there is a newer one, such as a correction.
     """
-    if resumed := sorted(service.name for _, service in held_by_failed_release(versions, swarm)):
+    if resumed := sorted(
+        service.name for _, service in updates_held_by_failed_release(versions, swarm)
+    ):
         return (
             f"{name} will be retried. That resumes the unfinished release of {', '.join(resumed)},"
             " which `docker service rollback` then no longer undoes."
@@ -107,11 +109,11 @@ def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -
     """Return whether a ``retry`` would give some service the newest usable version."""
     if any(versions_that_sealed_vault(versions, swarm)):
         return True  # it ends the hold of Vault's own service
-    if any(held_by_failed_release(versions, swarm)):
+    if any(updates_held_by_failed_release(versions, swarm)):
         return True
     newest = next(filter(_is_usable_after_retry, versions), None)
     return (newest is not None and _has_failure_to_retry(newest)) or bool(
-        versions_left_manually(versions, swarm)
+        versions_manually_replaced(versions, swarm)
     )
 
 
@@ -196,7 +198,7 @@ def describe_remaining_quarantine(
         *(quarantines_lifted_by(newest, queued.do) for queued in (request, *request.then))
     )
     remaining = newest.quarantined_for - released
-    failed = remaining - quarantined_by_operator_for(newest)
+    failed = remaining - service_ids_with_operator_quarantine(newest)
     if failed:
         yield (
             f"{newest.docker_name} stays set aside for {_service_names(failed, swarm)} after a"
@@ -254,16 +256,18 @@ def resume_effect(
     rolled_back = tuple(
         n for n, versions in by_secret.items() if is_rolled_back(versions, swarm.wishes.get(n))
     )
-    quarantined = _names_lifted_by_resume(chain.from_iterable(by_secret[n] for n in rolled_back))
+    quarantined = _describe_versions_resume_allows(
+        chain.from_iterable(by_secret[n] for n in rolled_back)
+    )
     paused = pause_of(swarm.pauses, name) if name else swarm.pauses
     state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
     if paused or state_is_lost:
         # Rollbacks stay in force: the operator may lift the pause just to let a rollback proceed.
-        rollbacks = _rollback_lines(name, rolled_back, quarantined, spelling)
-        lines = (_pause_line(name, swarm, spelling), *rollbacks)
+        rollbacks = _remaining_rollback_messages(name, rolled_back, quarantined, spelling)
+        lines = (_pause_status_message(name, swarm, spelling), *rollbacks)
         return ResumeEffect(lines, pauses=tuple(n for n in swarm.pauses if name in ("", n)))
     if rolled_back:
-        summary = _pause_line(name, swarm, spelling)
+        summary = _pause_status_message(name, swarm, spelling)
         if quarantined:
             summary = f"No longer set aside by an operator: {quarantined}."
         warnings: list[str] = []
@@ -278,7 +282,7 @@ def resume_effect(
     return ResumeEffect((f"{name} is neither paused nor rolled back.", *stays))
 
 
-def _names_lifted_by_resume(versions: Iterable[SecretVersion]) -> str:
+def _describe_versions_resume_allows(versions: Iterable[SecretVersion]) -> str:
     """Return the names of the versions whose quarantine ``resume`` would lift, as text."""
     return ", ".join(
         version.docker_name
@@ -287,7 +291,7 @@ def _names_lifted_by_resume(versions: Iterable[SecretVersion]) -> str:
     )
 
 
-def _pause_line(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
+def _pause_status_message(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
     """Return the line that says whether rollouts continue after ``resume``.
 
     A pause of all secrets cannot be lifted for a single secret.
@@ -303,7 +307,7 @@ def _pause_line(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
     return f"The rolls of {name or 'all secrets'} continue."
 
 
-def _rollback_lines(
+def _remaining_rollback_messages(
     name: str, rolled_back: Sequence[str], quarantined: str, spelling: RequestChannel
 ) -> tuple[str, ...]:
     """Return the message that rollbacks stay in force although `resume` has lifted a pause.

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
-from bridge.model.stored.history import without_adoption_marks
+from bridge.model.stored.history import without_quarantines_from_adoption
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.same_content import versions_with_other_bytes
@@ -25,7 +25,7 @@ _QUARANTINES_LIFTED_BY = {
 }
 
 
-def quarantined_by_operator_for(version: SecretVersion) -> frozenset[str]:
+def service_ids_with_operator_quarantine(version: SecretVersion) -> frozenset[str]:
     """Return the ids of the services for which an operator has quarantined a version."""
     return frozenset(version.quarantines(QuarantineCause.OPERATOR))
 
@@ -117,9 +117,11 @@ def default_rollback_target(
             count.
         vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
     """
-    current, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
+    current, earlier = _current_and_earlier_versions(
+        versions, pending, vault_is_ahead=vault_is_ahead
+    )
     # An adoption's quarantine for a forgotten service says nothing against a version.
-    rejected_ids = {v.id for v in without_adoption_marks(versions) if v.quarantined}
+    rejected_ids = {v.id for v in without_quarantines_from_adoption(versions) if v.quarantined}
     last_good = next((v for v in earlier if v.counts_as_working and v.id not in rejected_ids), None)
 
     def facts(version: SecretVersion) -> VersionFacts:
@@ -145,11 +147,11 @@ def previous_unfailed_version(
     This is the newest version before the current one that has other content and has not failed.
     It must still exist in the swarm, and must have worked, unless no version has run at all.
     """
-    _, earlier = _current_and_earlier(versions, pending, vault_is_ahead=vault_is_ahead)
+    _, earlier = _current_and_earlier_versions(versions, pending, vault_is_ahead=vault_is_ahead)
     return next(iter(earlier), None)
 
 
-def _current_and_earlier(
+def _current_and_earlier_versions(
     versions: Sequence[SecretVersion], pending: OperatorRequest | None, *, vault_is_ahead: bool
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     # A version that is quarantined for all services is neither in use nor a rollback target,
@@ -200,13 +202,13 @@ def advice_without_rollback_target(name: str, versions: Sequence[SecretVersion])
     return advice
 
 
-def destroyed_message(version: SecretVersion) -> str:
+def destroyed_version_message(version: SecretVersion) -> str:
     """Return why a rollback to a destroyed version is refused."""
     number = version.identity.version
     return f"version {number} is destroyed in Vault, so its credential counts as revoked"
 
 
-def destroyed_hint(version: SecretVersion) -> str:
+def hint_to_force_rollback(version: SecretVersion) -> str:
     """Return a hint on how to roll back to a deleted or destroyed version all the same."""
     command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
     return f"only if its value is still valid and safe, `{command}` returns to it"
@@ -232,7 +234,7 @@ def requested_rollback_target(
     return min(copies, key=lambda version: version.quarantined, default=None)
 
 
-def to_option_value(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
+def rollback_argument_for(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
     """Return the value of ``--to`` that selects a version.
 
     This is its number, or its Docker secret's name if it is hand-made or the number is ambiguous.
@@ -242,7 +244,7 @@ def to_option_value(version: SecretVersion, versions: Iterable[SecretVersion]) -
     return number if is_unique and not version.identity.is_hand_made else version.docker_name
 
 
-def versions_left_manually(
+def versions_manually_replaced(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[SecretVersion, list[str]], ...]:
     """Return the versions that somebody moved services away from, with those services' ids.
@@ -270,11 +272,13 @@ def versions_left_manually(
 
 
 # Former names, which are released.
-by_operator = quarantined_by_operator_for
+destroyed_message = destroyed_version_message
+destroyed_hint = hint_to_force_rollback
+by_operator = service_ids_with_operator_quarantine
 lifted = quarantines_lifted_by
 joined = merge_with_pending
 cancelled = cancelled_commands
 former_of = default_rollback_target
 instead_of_former = advice_without_rollback_target
 chosen = requested_rollback_target
-left_by_hand = versions_left_manually
+left_by_hand = versions_manually_replaced

@@ -43,10 +43,10 @@ def content_dates_by_version(
     """
     if not any(map(_may_have_older_content, versions)):
         return {version.id: version.content_dates for version in versions}
-    times = _times_of_files(versions, world)
+    times = _content_dates_by_docker_id(versions, world)
     dates: dict[str, ContentDates] = {}
     newest_good: str | None = None
-    repeats = _ids_equal_to_hand_made(versions)
+    repeats = _version_ids_with_hand_made_value(versions)
     for version in sorted(
         versions, key=lambda v: (parse_nanoseconds(v.identity.created), v.remade)
     ):
@@ -70,7 +70,7 @@ def content_dates_by_version(
     return dates
 
 
-def _ids_equal_to_hand_made(versions: Sequence[SecretVersion]) -> set[str]:
+def _version_ids_with_hand_made_value(versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the mirrored versions that have the value of a hand-made Docker secret.
 
     Services already had that value. The dates cannot show this, since Vault may have had it first.
@@ -105,19 +105,19 @@ def _has_no_newer_content(
     return parse_nanoseconds(dates.created) <= parse_nanoseconds(newest_good)
 
 
-def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str, str]:
+def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World) -> dict[str, str]:
     """Return when the bytes of each Docker secret were first written, by its id."""
     times: dict[str, str] = {}
     for version in versions:
         for file, stored in version.files.items():
-            times[stored.id] = _own_file_time(version, file)
+            times[stored.id] = _own_content_date(version, file)
     equals: dict[str, list[str]] = {}
-    for one, other in _equal_files(versions):
+    for one, other in _id_pairs_with_same_value(versions):
         equals.setdefault(one, []).append(other)
         equals.setdefault(other, []).append(one)
     for version in versions:
         if _is_same_as_pruned_version(version, times) and (
-            before := _preceding_version_created(version, world)
+            before := _previous_version_created_time(version, world)
         ):
             times |= {stored.id: before for stored in version.files.values()}
     # All Docker secrets with equal bytes get the earliest time among them.
@@ -132,7 +132,7 @@ def _times_of_files(versions: Sequence[SecretVersion], world: World) -> dict[str
     return earliest
 
 
-def _own_file_time(version: SecretVersion, file: str) -> str:
+def _own_content_date(version: SecretVersion, file: str) -> str:
     time = version.content_dates.files.get(file, version.identity.created)
     if version.adopted:
         # Services often had the value long before somebody wrote it to Vault.
@@ -141,7 +141,7 @@ def _own_file_time(version: SecretVersion, file: str) -> str:
     return time
 
 
-def _equal_files(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]:
+def _id_pairs_with_same_value(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]:
     """Yield the id pairs of Docker secrets whose labels say that they have the same value."""
     by_id = {version.id: version for version in versions}
     file_of = {stored.id: file for v in versions for file, stored in v.files.items()}
@@ -165,7 +165,7 @@ def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]
     return bool(version.same) and version.same not in existing
 
 
-def _preceding_version_created(version: SecretVersion, world: World) -> str | None:
+def _previous_version_created_time(version: SecretVersion, world: World) -> str | None:
     """Return when Vault created the preceding version; None if that is unknown.
 
     Content that a version repeats from any earlier version is at least that old.
@@ -193,7 +193,7 @@ def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> 
         )
         for version in target.all_versions:
             version_dates = dates[version.id]
-            if _needs_label(version_dates, version):
+            if _needs_content_date_label(version_dates, version):
                 why = (
                     f"its content last changed at {timestamp(parse_seconds(version_dates.created))}"
                 )
@@ -201,7 +201,7 @@ def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> 
                 yield Annotate.for_version(version, reason=Reason.CONTENT_DATED, why=why, put=put)
 
 
-def _needs_label(dates: ContentDates, version: SecretVersion) -> bool:
+def _needs_content_date_label(dates: ContentDates, version: SecretVersion) -> bool:
     if version.dated:
         return dates != version.dated
     if dates.unchanged:

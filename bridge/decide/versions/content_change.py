@@ -23,7 +23,10 @@ def describe_content_change(target: SecretTarget) -> str:
     version, wanted = target.newest_usable, target.secret.content.shape
     if version is None or target.create or version.shape in ("", wanted):
         return ""
-    stored, configured = _readable_shape(version.shape), _readable_shape(wanted)
+    stored, configured = (
+        _describe_content_settings(version.shape),
+        _describe_content_settings(wanted),
+    )
     message = (
         f"{version.docker_name} was made with `{stored}`, and the configuration has `{configured}`"
     )
@@ -33,7 +36,7 @@ def describe_content_change(target: SecretTarget) -> str:
     return message
 
 
-def _readable_shape(shape: str) -> str:
+def _describe_content_settings(shape: str) -> str:
     """Return a version's content settings as text for a message, without the digest in them."""
     parts = shape.split(":")
     hashed = parts[0] in (Format.TEMPLATE, Format.FILES)

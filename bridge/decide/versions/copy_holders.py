@@ -17,7 +17,7 @@ from functools import cached_property
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, write_foreign_labels
-from bridge.model.stored.copies import LabelCopy, latest_copies, write_copy
+from bridge.model.stored.copies import LabelCopy, latest_label_copies, write_label_copy
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import (
@@ -82,7 +82,7 @@ class CopyHolders:
 
         Each Docker secret in ``holder_ids`` stores all of them, except the copy of its own labels.
         """
-        copied = [version for version in self.versions if self._is_copied(version)]
+        copied = [version for version in self.versions if self._needs_label_copy(version)]
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     @cached_property
@@ -93,12 +93,12 @@ class CopyHolders:
         """
         if self.in_specs:
             return {}
-        copied = [version for version in self.versions if self._is_irreplaceable(version)]
+        copied = [version for version in self.versions if self._has_irreplaceable_labels(version)]
         if self.versions and self.versions[0].quarantined:
             copied += [v for v in self.versions if v.is_rollout_complete][:1]  # for the alias
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
-    def _is_irreplaceable(self, version: SecretVersion) -> bool:
+    def _has_irreplaceable_labels(self, version: SecretVersion) -> bool:
         if version.removed:
             return True  # it stays until it is pruned
         leased, source = version.leased, version.identity.source
@@ -107,8 +107,8 @@ class CopyHolders:
         # The newest number must not be used again, nor a failed value be tried again.
         return version == self.versions[0] and bool(leased or version.quarantined)
 
-    def _is_copied(self, version: SecretVersion) -> bool:
-        if self._is_irreplaceable(version):
+    def _needs_label_copy(self, version: SecretVersion) -> bool:
+        if self._has_irreplaceable_labels(version):
             return True
         if any(part.id in self.holder_ids for part in version.parts.values()):
             return True  # a spec may name some of its files, and not the one with the labels
@@ -127,18 +127,18 @@ class CopyHolders:
         if secret is None or Alias.read(secret):
             return {}
         if isinstance(secret, LabelCopy):
-            return {COPY + version.id: write_copy(secret)}
-        labels = _copied_labels(version, secret.labels)
+            return {COPY + version.id: write_label_copy(secret)}
+        labels = _labels_to_copy(version, secret.labels)
         copy = LabelCopy(secret.id, secret.name, secret.created, labels, secret.template_driver)
         if latest := self._latest_copies.get(version.id):
             copy = replace(copy, revision=latest.revision)
             if copy != latest:
                 copy = replace(copy, revision=latest.revision + 1)
-        return {COPY + version.id: write_copy(copy)}
+        return {COPY + version.id: write_label_copy(copy)}
 
     @cached_property
     def _latest_copies(self) -> Mapping[str, LabelCopy]:
-        latest = latest_copies(secret.labels for secret in self.existing)
+        latest = latest_label_copies(secret.labels for secret in self.existing)
         for version_id, copy in self.in_state_config.items():
             if version_id not in latest or latest[version_id].revision < copy.revision:
                 latest[version_id] = copy
@@ -151,7 +151,7 @@ class CopyHolders:
         version's last copy is never dropped.
         """
         for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
-            present = labels_held_for_others(secret.labels)
+            present = label_copies_among(secret.labels)
             wanted = self._wanted_labels(secret, present)
             if wanted != present:
                 yield Annotate(
@@ -179,14 +179,14 @@ class CopyHolders:
         return wanted
 
 
-def labels_held_for_others(labels: Mapping[str, str]) -> dict[str, str]:
+def label_copies_among(labels: Mapping[str, str]) -> dict[str, str]:
     """Return those of a Docker secret's labels that are copies of other Docker secrets' labels."""
     return {
         label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
     }
 
 
-def _copied_labels(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
+def _labels_to_copy(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
     # Rollout records change often, and need no copy while a spec names their Docker secret. With
     # several files, a spec may name only files that do not have the records.
     keeps_records = version.parts and not version.is_rollout_complete

@@ -16,7 +16,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Identity
 
 
-def versions_to_compare_flaws(
+def reference_versions_for_damage_check(
     name: str, identity: Identity, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[SecretVersion, ...]:
     """Return the versions to compare a new value with, to see whether it is newly damaged.

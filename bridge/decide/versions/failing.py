@@ -14,15 +14,15 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import InvalidatedBy
 
 
-def crashes_after_rollout(
+def is_crashing_after_rollout(
     service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service has been failing on a version since its rollout finished."""
     done = version.rolled_at(service.id)
-    return done is not None and _crashes_since(done, service, version, swarm, now)
+    return done is not None and _is_crashing_since(done, service, version, swarm, now)
 
 
-def _crashes_since(
+def _is_crashing_since(
     since: float, service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service fails on a version, judged by tasks that ended after ``since``."""
@@ -44,22 +44,24 @@ def is_stalled_by_crashes(
     if any(other.id in swarm.used_ids or other.id in swarm.rollback_target_ids for other in former):
         return False  # some services are still moving, or may be rolled back
     users = swarm.services_by_secret.get(version.id, ())
-    return any(crashes_after_rollout_or_deploy(service, version, swarm, now) for service in users)
+    return any(
+        is_crashing_after_rollout_or_deploy(service, version, swarm, now) for service in users
+    )
 
 
-def crashes_after_rollout_or_deploy(
+def is_crashing_after_rollout_or_deploy(
     service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service fails on a version that it got from a rollout or from a deploy."""
     if version.finished_rollout_to(service.id) or version.is_rolling_to(service.id):
-        return crashes_after_rollout(service, version, swarm, now)
+        return is_crashing_after_rollout(service, version, swarm, now)
     if version.identity.source.ending == InvalidatedBy.ROTATION:
         return False  # the next generation would take the user of the rollback target (I4)
     # The service was deployed with it and has no rollout that could fail, so all its tasks count.
-    return _crashes_since(0.0, service, version, swarm, now)
+    return _is_crashing_since(0.0, service, version, swarm, now)
 
 
 # Former names, which are released.
-fails_after_all = crashes_after_rollout
+fails_after_all = is_crashing_after_rollout
 is_stuck = is_stalled_by_crashes
-keeps_failing = crashes_after_rollout_or_deploy
+keeps_failing = is_crashing_after_rollout_or_deploy

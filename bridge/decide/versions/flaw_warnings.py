@@ -15,7 +15,7 @@ from bridge.model.reasons import Reason
 _STEPS = (Step("write a corrected value", Write(), when="this is no placeholder", optional=True),)
 
 
-def flaw_warnings(targets: Iterable[SecretTarget]) -> Iterator[Hold]:
+def damaged_first_value_warnings(targets: Iterable[SecretTarget]) -> Iterator[Hold]:
     """Yield a notice for each secret that still has its first value, if that looks damaged."""
     for target in targets:
         version = target.newest_usable

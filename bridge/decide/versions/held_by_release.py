@@ -13,7 +13,7 @@ from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def held_by_failed_release(
+def updates_held_by_failed_release(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[SecretVersion, Service]]:
     """Yield (version, service) for each service that lacks a version because its release failed.

@@ -25,7 +25,7 @@ def rollback_reason(request: OperatorRequest) -> str:
     return "an operator rolled back" + (f": {request.why}" if request.why else "")
 
 
-def rollback_excluding_write(
+def rollback_requested_after_write(
     write: Identity, versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
 ) -> OperatorRequest | None:
     """Return the operator's rollback that rules out a Vault version which is not mirrored yet.
@@ -41,7 +41,7 @@ def rollback_excluding_write(
     if pending and any(request.do == RequestCommand.RESUME for request in (pending, *pending.then)):
         return None  # that `resume` would not see the new quarantine
     for rollback in (pending, *(version.rollback for version in versions)):
-        if rollback and rollback.excludes_earlier_write(write):
+        if rollback and rollback.sets_aside_unmirrored_version(write):
             return rollback
     return None
 
@@ -52,7 +52,7 @@ def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
     return {quarantine_label_name(): mark.write(), OPERATOR_REQUEST: rollback.without_queue.write()}
 
 
-def unmirrored_writes(
+def unmirrored_vault_versions(
     document: Document | Unreadable | None, versions: Sequence[SecretVersion]
 ) -> list[Identity]:
     """Return the versions in Vault that are newer than the newest mirrored version, newest first.
@@ -67,7 +67,7 @@ def unmirrored_writes(
     writes = []
     for number, metadata in sorted(document.versions.items(), reverse=True):
         write = Identity(newest.source, document.path_created, number, metadata.created)
-        if _is_later_write(write, newest) and not rollback_excluding_write(write, versions):
+        if _is_later_write(write, newest) and not rollback_requested_after_write(write, versions):
             writes.append(write)
     return writes
 
@@ -79,7 +79,7 @@ def _is_later_write(write: Identity, other: Identity) -> bool:
     )
 
 
-def retargeted_rollback(
+def rollback_with_corrected_target(
     request: OperatorRequest, versions: Sequence[SecretVersion], missed: Sequence[Identity]
 ) -> OperatorRequest | None:
     """Correct a rollback request whose command did not know Vault's newest version.
@@ -102,7 +102,8 @@ def retargeted_rollback(
     writes = [version.identity for version in versions if version.order > newest_known.order]
     writes += missed
     if not any(
-        write != newest_known.identity and request.excludes_earlier_write(write) for write in writes
+        write != newest_known.identity and request.sets_aside_unmirrored_version(write)
+        for write in writes
     ):
         return None
     return replace(

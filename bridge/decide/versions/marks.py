@@ -3,8 +3,8 @@
 A mark is a label on a version's Docker secret, so it outlasts the bridge and commands can read it.
 Each public function returns the label writes for one fact:
 
-- ``unused_marks``: nothing needs an older value any more, so its owner may revoke it.
-- ``deletion_marks``: somebody has deleted, destroyed or undeleted a version in Vault.
+- ``plan_unused_labels``: nothing needs an older value any more, so its owner may revoke it.
+- ``plan_deletion_labels``: somebody has deleted, destroyed or undeleted a version in Vault.
 - ``quarantine_lost_in_restore``: Vault was restored from a backup that lacks a version.
 - ``quarantine_failing_generation``: tasks crash on a static password whose role the next password
   needs.
@@ -22,8 +22,8 @@ from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import (
     has_recent_failures,
-    ids_with_needed_value,
-    must_delay_success,
+    may_be_in_crash_loop,
+    version_ids_with_needed_value,
 )
 from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
@@ -42,12 +42,14 @@ __all__ = [
     "failing_marks",
     "gone_marks",
     "outlived_marks",
+    "plan_deletion_labels",
+    "plan_unused_labels",
     "quarantine_failing_generation",
     "unused_marks",
 ]
 
 
-def unused_marks(
+def plan_unused_labels(
     target: SecretTarget, swarm: SwarmView, now: float, *, has_hand_made: bool = False
 ) -> list[Annotate]:
     """Return the writes that label older versions ``unused``, or drop that label if it is wrong.
@@ -66,11 +68,11 @@ def unused_marks(
         return []  # an operator's rollback rewrites these marks in this cycle
 
     newest, *older = target.mirrors
-    needed = ids_with_needed_value(newest, older, swarm, now, has_hand_made=has_hand_made)
+    needed = version_ids_with_needed_value(newest, older, swarm, now, has_hand_made=has_hand_made)
     withdrawals = [_withdraw_unused(v) for v in older if v.unused and v.id in needed]
 
     free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
-    if free and must_delay_success(newest, swarm, now):
+    if free and may_be_in_crash_loop(newest, swarm, now):
         return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
     return withdrawals + [_declare_unused(version, now) for version in free]
 
@@ -113,7 +115,7 @@ def _withdraw_unused(version: SecretVersion) -> Annotate:
     return Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put, drop=drop)
 
 
-def deletion_marks(target: SecretTarget) -> Iterator[Annotate]:
+def plan_deletion_labels(target: SecretTarget) -> Iterator[Annotate]:
     """Yield the label writes that record which versions are deleted or destroyed in Vault.
 
     Commands that do not query Vault go by these labels, and so does the leader while Vault is down.
@@ -211,6 +213,8 @@ def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
 
 
 # Former names, which are released.
+unused_marks = plan_unused_labels
+deletion_marks = plan_deletion_labels
 failed_lately = has_recent_failures
 failing_marks = quarantine_failing_generation
 outlived_marks = quarantine_lost_in_restore

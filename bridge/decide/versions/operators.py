@@ -10,20 +10,20 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.inputs.trees import tree_of
 from bridge.decide.versions.adoption import bridge_label_names, plan_adoption
 from bridge.decide.versions.commands import (
-    destroyed_message,
+    destroyed_version_message,
     quarantines_lifted_by,
     requested_rollback_target,
-    versions_left_manually,
+    versions_manually_replaced,
 )
-from bridge.decide.versions.held_by_release import held_by_failed_release
+from bridge.decide.versions.held_by_release import updates_held_by_failed_release
 from bridge.decide.versions.late_writes import (
-    retargeted_rollback,
     rollback_reason,
-    unmirrored_writes,
+    rollback_with_corrected_target,
+    unmirrored_vault_versions,
 )
 from bridge.decide.versions.refused_adoptions import request_refused_by_guard
 from bridge.decide.versions.target import SecretTarget
@@ -92,21 +92,23 @@ def _plan_request(target: SecretTarget, context: Context) -> Chain:
         return ()
     tree = tree_of(name, target.secret.source, context.desired.trees)
     if tree and request.do == RequestCommand.FORGET:
-        return _drop_outdated_forget(name, request, tree, context)
+        return _drop_outdated_forget_request(name, request, tree, context)
     document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.
     is_unusable = target.hold is not None and not target.hold.waits
-    missed = [] if is_unusable else unmirrored_writes(document, target.mirrors)
-    if corrected := retargeted_rollback(request, target.mirrors, missed):
+    missed = [] if is_unusable else unmirrored_vault_versions(document, target.mirrors)
+    if corrected := rollback_with_corrected_target(request, target.mirrors, missed):
         why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
         label = f"{REQUEST_PREFIX}{name}"
         put, drop = {label: corrected.write()}, {label: request.stored_text}
         correction = NoteState(name, put, drop, Reason.SUPERSEDED, why)
-        return (correction, *_complete_or_refuse(target, corrected, context))
-    return _complete_or_refuse(target, request, context)
+        return (correction, *_complete_or_refuse_request(target, corrected, context))
+    return _complete_or_refuse_request(target, request, context)
 
 
-def _complete_or_refuse(target: SecretTarget, request: OperatorRequest, context: Context) -> Chain:
+def _complete_or_refuse_request(
+    target: SecretTarget, request: OperatorRequest, context: Context
+) -> Chain:
     name = target.secret.name
     answer = _evaluate_request(target, request.without_queue, context)
     if answer is None:
@@ -120,7 +122,7 @@ def _complete_or_refuse(target: SecretTarget, request: OperatorRequest, context:
     return (*answer, _complete_request_action(name, request))
 
 
-def _drop_outdated_forget(
+def _drop_outdated_forget_request(
     name: str, request: OperatorRequest, tree: Tree, context: Context
 ) -> Chain:
     """Drop a `forget` request for a tree's secret that is still mirrored, or is needed again.
@@ -150,27 +152,27 @@ def _evaluate_request(
     """
     match request.do:
         case RequestCommand.ROLLBACK:
-            return _rollback(target, request, context)
+            return _plan_rollback(target, request, context)
         case RequestCommand.RETRY:
-            return _retry(target, request, context.swarm)
+            return _plan_retry(target, request, context.swarm)
         case RequestCommand.RESUME:
-            return _resume(target, request)
+            return _plan_resume(target, request)
         case RequestCommand.ROTATE:
-            return _rotate(target, request)
+            return _plan_rotate(target, request)
         case RequestCommand.RESYNC:
-            return _resync(target, request)
+            return _check_resync_request(target, request)
         case RequestCommand.ADOPT:
             return plan_adoption(target, request, context)
         case RequestCommand.FORGET:
             return f"{target.secret.name} is in the configuration: take it out there first"
 
 
-def plan_unconfigured_requests(context: Context) -> list[Chain]:
+def plan_requests_for_unconfigured_secrets(context: Context) -> list[Chain]:
     """Carry out the requests for secrets that the configuration does not have."""
     unmapped = context.unconfigured_versions
     actions: list[RemoveSecret | Annotate | NoteState] = []
     for name in sorted(unmapped):
-        actions += _forget(name, unmapped[name], context)
+        actions += _plan_forget(name, unmapped[name], context)
     configured = {secret.name for secret in context.desired.secrets}
     for name, request in sorted(context.swarm.wishes.items()):
         if name in configured or name in unmapped:
@@ -178,10 +180,10 @@ def plan_unconfigured_requests(context: Context) -> list[Chain]:
         if request.do == RequestCommand.ADOPT:
             continue  # it is requested before the bridge reads the new entry
         actions.append(_complete_request_action(name, request))  # nothing is left of the secret
-    return list(independent_chains(*actions))
+    return list(each_action_in_own_chain(*actions))
 
 
-def _forget(
+def _plan_forget(
     name: str, versions: Sequence[SecretVersion], context: Context
 ) -> tuple[RemoveSecret | Annotate, ...]:
     """Return the removals for a ``forget`` request on a secret that left the configuration.
@@ -257,7 +259,7 @@ def _steps_after_refusal(target: SecretTarget, request: OperatorRequest) -> Step
             return ()
 
 
-def _rollback(
+def _plan_rollback(
     target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str:
     rollback_target = requested_rollback_target(target.mirrors, request)
@@ -268,11 +270,11 @@ def _rollback(
     # The command goes by the labels, so the operator may not have known of a recent deletion.
     deletion = target.deletion_of(rollback_target)
     if deletion == Deletion.DESTROYED and request.deletion != Deletion.DESTROYED:
-        return destroyed_message(rollback_target)
+        return destroyed_version_message(rollback_target)
     if deletion == Deletion.DELETED and not request.deletion:
         return f"version {request.to} is deleted in Vault"
     why = rollback_reason(request)
-    notes = list(_allow_withheld(target, rollback_target, request))
+    notes = list(_allow_withheld_version(target, rollback_target, request))
     notes += _record_rollback_on_target(rollback_target, request, target)
     notes += [
         _quarantine_action(version, why, request, context.now)
@@ -306,7 +308,7 @@ def _record_rollback_on_target(
         yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
-def _resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...]:
+def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...]:
     why = "an operator has undone the rollback to it"
     undone = tuple(
         Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
@@ -316,7 +318,7 @@ def _resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, .
     return undone + _lift_quarantines(target, "an operator asked for it", request)
 
 
-def _allow_withheld(
+def _allow_withheld_version(
     target: SecretTarget, version: SecretVersion, request: OperatorRequest
 ) -> Iterator[Annotate]:
     """Yield the write that lets services have a withheld version that an operator chose (I15)."""
@@ -333,7 +335,9 @@ def _allow_withheld(
 _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 
 
-def _resync(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
+def _check_resync_request(
+    target: SecretTarget, request: OperatorRequest
+) -> tuple[Annotate, ...] | str | None:
     """Check on a ``resync``: return () if done, a message if refused, or None while it waits.
 
     It is done once Vault's current version is mirrored with the configured content.
@@ -377,7 +381,9 @@ def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | s
     )
 
 
-def _rotate(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...] | str | None:
+def _plan_rotate(
+    target: SecretTarget, request: OperatorRequest
+) -> tuple[Annotate, ...] | str | None:
     """Return the label writes for a `rotate` request, or the reason why it is refused.
 
     With `--now` or `--revoke-first`, the writes mark former generations for early revocation. Once
@@ -452,12 +458,12 @@ def _quarantine_action(
         put={
             quarantine_label_name(): mark.write(),
             OPERATOR_REQUEST: request.write(),
-            **_failed_label(version, {""}, request),
+            **_label_remembering_failure(version, {""}, request),
         },
     )
 
 
-def _failed_label(
+def _label_remembering_failure(
     version: SecretVersion, service_ids: Collection[str], request: OperatorRequest
 ) -> dict[str, str]:
     """Return the label that remembers a version's failure after an operator's request.
@@ -480,7 +486,7 @@ def _lift_quarantines(
     )
 
 
-def _retry(
+def _plan_retry(
     target: SecretTarget, request: OperatorRequest, swarm: SwarmView
 ) -> tuple[Annotate, ...]:
     """Return the label writes that retry failed versions, and resume blocked rollouts at once.
@@ -508,9 +514,11 @@ def _retry(
             put={OPERATOR_REQUEST: request.write()},
             drop=frozenset(f"{ROLL}{service_id}" for service_id in service_ids),
         )
-        for version, service_ids in versions_left_manually(target.mirrors, swarm)
+        for version, service_ids in versions_manually_replaced(target.mirrors, swarm)
     )
-    held = {version.id: version for version, _ in held_by_failed_release(target.mirrors, swarm)}
+    held = {
+        version.id: version for version, _ in updates_held_by_failed_release(target.mirrors, swarm)
+    }
     resumed = (
         Annotate.for_version(
             version,
@@ -566,7 +574,10 @@ def _lift_quarantine_action(
         version,
         reason=Reason.WISHED,
         why=f"no longer set aside: {why}",
-        put={OPERATOR_REQUEST: request.write(), **_failed_label(version, service_ids, request)},
+        put={
+            OPERATOR_REQUEST: request.write(),
+            **_label_remembering_failure(version, service_ids, request),
+        },
         drop=frozenset(quarantine_label_name(service_id) for service_id in service_ids) | records,
     )
 
@@ -582,4 +593,4 @@ def _complete_request_action(name: str, request: OperatorRequest) -> NoteState:
 # Former names, which are released.
 Wishes = RequestDecision
 carry_out_wishes = plan_operator_requests
-let_go = plan_unconfigured_requests
+let_go = plan_requests_for_unconfigured_secrets

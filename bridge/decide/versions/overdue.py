@@ -96,7 +96,7 @@ def _steps_for_overdue_secret(
     return steps
 
 
-def running_content_created(
+def oldest_running_content_date(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
     """Return when the oldest content in a live task was written; None if no task runs a version."""
@@ -126,14 +126,20 @@ def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> I
     the secret at that time.
     """
     versions = tuple(versions)
-    return _oldest_live(versions, world) if _has_running_task(versions, world) else None
+    return (
+        _oldest_version_in_live_tasks(versions, world)
+        if _has_running_task(versions, world)
+        else None
+    )
 
 
 def _has_running_task(versions: Iterable[SecretVersion], world: World) -> bool:
     return any(version.id in world.swarm.running_ids for version in versions)
 
 
-def _oldest_live(versions: Iterable[SecretVersion], world: World) -> Identity | None:
+def _oldest_version_in_live_tasks(
+    versions: Iterable[SecretVersion], world: World
+) -> Identity | None:
     live = (version.identity for version in versions if version.id in world.swarm.live_ids)
     return min(live, default=None)
 
@@ -144,6 +150,7 @@ def created_at(identity: Identity) -> float:
 
 
 # Former names, which are released.
+running_content_created = oldest_running_content_date
 Age = MaxAgeDeadline
 age_of = max_age_deadline_of
 oldest_running = oldest_running_version

@@ -64,10 +64,12 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
 
     1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
        lacks, since nobody could recreate it.
-    2. Rollback targets stay: see ``protected_rollback_target_ids`` and ``_newest_good_ids``.
+    2. Rollback targets stay: see ``protected_rollback_target_ids`` and
+       ``_newest_good_version_ids``.
     3. A version that was destroyed in Vault is removed early: its value must be kept nowhere. If
        some of its files are needed, only the other files are removed.
-    4. Of the rest, the newest stay (see ``_retained_ids``), and those younger than ``min_age``.
+    4. Of the rest, the newest stay (see ``_retained_version_ids``), and those younger than
+       ``min_age``.
     """
     if _is_too_early_to_prune(target, swarm):
         return Pruning((), ())
@@ -76,18 +78,18 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     if len(own) <= retain.versions and not destroyed:
         return Pruning((), ())
     unneeded = _unneeded_versions(own, swarm)
-    removals = list(_partial_removals(target, destroyed, swarm))
+    removals = list(_file_removals_of_destroyed_versions(target, destroyed, swarm))
     if not unneeded:
         return Pruning(tuple(removals), ())
     kept = protected_rollback_target_ids(own, target.secret.source) | (
-        _retained_ids(own, target, retain) - destroyed
+        _retained_version_ids(own, target, retain) - destroyed
     )
     kept |= (
         _valid_generation_ids(target)
-        | _newest_good_ids(target)
+        | _newest_good_version_ids(target)
         | _default_rollback_target_ids(target, retain)
     )
-    kept |= _ids_recording_vault_seal(target, destroyed, swarm)
+    kept |= _version_ids_that_sealed_vault(target, destroyed, swarm)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -104,11 +106,11 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
                 else "it is destroyed in Vault"
             )
             why = f"unused, and {cause}"
-        removals.append(_removal(target, version, why))
+        removals.append(_remove_version_action(target, version, why))
     return Pruning(tuple(removals), tuple(wake))
 
 
-def _ids_recording_vault_seal(
+def _version_ids_that_sealed_vault(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> set[str]:
     """Return the ids of the versions whose labels record that their rollout sealed Vault.
@@ -121,7 +123,7 @@ def _ids_recording_vault_seal(
     return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
-def _newest_good_ids(target: SecretTarget) -> set[str]:
+def _newest_good_version_ids(target: SecretTarget) -> set[str]:
     """Return the ids of the newest good version and of the newest that is known to work.
 
     A version is left out if services may not return to it. ``retain.versions`` alone would not keep
@@ -154,7 +156,7 @@ def _valid_generation_ids(target: SecretTarget) -> set[str]:
     return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
 
-def _partial_removals(
+def _file_removals_of_destroyed_versions(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
     for version in target.mirrors:
@@ -206,7 +208,7 @@ def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret
             why="unused, and a file of a version that was not completed, or is removed",
             stray=True,
         )
-        for stray in swarm.removable_orphans(instance)
+        for stray in swarm.removable_files_without_a_version(instance)
     ]
 
 
@@ -240,7 +242,7 @@ def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
     )
 
 
-def _retained_ids(
+def _retained_version_ids(
     versions: Sequence[SecretVersion], target: SecretTarget, retain: Retain
 ) -> frozenset[str]:
     """Return the ids of the newest versions, which the setting ``retain.versions`` keeps.
@@ -266,7 +268,7 @@ def _newest_versions(versions: Sequence[SecretVersion], count: int) -> Sequence[
     return [version for version in versions if version.identity in identities]
 
 
-def _removal(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSecret:
+def _remove_version_action(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSecret:
     secret = target.secret
     return RemoveSecret(
         secret=secret.name,
@@ -286,29 +288,29 @@ def why_still_needed(versions: Collection[SecretVersion], swarm: SwarmView) -> s
     ids = frozenset(version.id for version in versions)
     referring = {s.name for secret_id in ids for s in swarm.services_by_secret.get(secret_id, ())}
     if referring:
-        return f"services refer to it: {_sorted_list(referring)}"
-    with_tasks = _services_with_tasks(ids, swarm)
+        return f"services refer to it: {_join_sorted(referring)}"
+    with_tasks = _services_whose_tasks_use(ids, swarm)
     if with_tasks:  # also those on a node that is down
-        return f"it is used by unfinished tasks of {_sorted_list(with_tasks)}"
+        return f"it is used by unfinished tasks of {_join_sorted(with_tasks)}"
     if aliases := [a.name for a in swarm.alias_by_id.values() if a.version_id in ids]:
-        return f"the alias {_sorted_list(aliases)} holds it"
+        return f"the alias {_join_sorted(aliases)} holds it"
     by_previous = swarm.services_by_previous_secret
     with_previous = {s.name for secret_id in ids for s in by_previous.get(secret_id, ())}
     # The engine keeps the previous spec until the next update.
     if with_previous:
-        restored = f"a rollback of {_sorted_list(with_previous)} in Swarm would restore it"
+        restored = f"a rollback of {_join_sorted(with_previous)} in Swarm would restore it"
         return f"{restored}; the next update of the service releases it"
     return ""
 
 
-def _services_with_tasks(ids: frozenset[str], swarm: SwarmView) -> set[str]:
+def _services_whose_tasks_use(ids: frozenset[str], swarm: SwarmView) -> set[str]:
     """Return the names of the services whose unfinished tasks have any of the Docker secrets."""
     tasks = (task for secret_id in ids for task in swarm.tasks_by_secret.get(secret_id, ()))
     services = (swarm.service_by_id.get(task.service_id) for task in tasks)
     return {service.name for service in services if service}
 
 
-def _sorted_list(names: Collection[str]) -> str:
+def _join_sorted(names: Collection[str]) -> str:
     return ", ".join(sorted(names))
 
 

@@ -43,7 +43,7 @@ def request_refused_by_guard(
         rule = _refusing_guard_rule(backoff)
         if rule is None:
             continue
-        remedy = _remedy(secret, note.docker_name)
+        remedy = _advice_for_guard_refusal(secret, note.docker_name)
         message = (
             f"{GUARD_REFUSAL_PREFIX} `{rule}` does not allow it for {note.docker_name}: {remedy}"
         )
@@ -51,7 +51,7 @@ def request_refused_by_guard(
     return None
 
 
-def is_final_adoption_refusal(key: str, backoff: Backoff) -> bool:
+def is_adoption_refused_by_guard(key: str, backoff: Backoff) -> bool:
     """Return whether a failed action is an adoption's label write that the guard has refused.
 
     That write is not retried, and the refused request already reports the failure.
@@ -66,7 +66,7 @@ def _refusing_guard_rule(backoff: Backoff) -> str | None:
     return rule
 
 
-def _remedy(secret: DesiredSecret, docker_name: str) -> str:
+def _advice_for_guard_refusal(secret: DesiredSecret, docker_name: str) -> str:
     match = match_name(secret, docker_name)
     if match and match.is_adoptable:
         return "the guard has another configuration than the bridge"

@@ -19,8 +19,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.versions.damaged import is_damage_approved, versions_to_compare_flaws
-from bridge.decide.versions.late_writes import quarantine_labels, rollback_excluding_write
+from bridge.decide.versions.damaged import is_damage_approved, reference_versions_for_damage_check
+from bridge.decide.versions.late_writes import quarantine_labels, rollback_requested_after_write
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import (
     HandoutPurpose,
@@ -39,7 +39,11 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import DockerSecret, is_part, part_names
+from bridge.model.stored.docker_secret import (
+    DockerSecret,
+    docker_names_of_extra_files,
+    is_extra_file_of_version,
+)
 from bridge.model.stored.history import ids_quarantined_by_adoption
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.refusals import ContentVerdict
@@ -49,7 +53,7 @@ from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds
-from bridge.model.vault.view import VaultView, steps_of, unusable_version_number
+from bridge.model.vault.view import VaultView, advice_for_vault_error, unusable_version_number
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
 from bridge.model.versions.names import candidate_docker_names
@@ -211,7 +215,7 @@ class SecretTarget:
                 newer_is_blamed = True
             if version.is_quarantined_for(service_id) or version.id in self.ended:
                 continue
-            if newer_is_blamed and self._is_superseded_unproven(version, service_id):
+            if newer_is_blamed and self._is_unproven_with_good_fallback(version, service_id):
                 continue  # it may be as bad as the newer version, and a good version exists
             # After a failure, prefer a version that has not failed too. Otherwise a rollback after
             # ``retry`` would try each of them in turn.
@@ -223,7 +227,7 @@ class SecretTarget:
 
     for_service = version_for_service  # released name
 
-    def _is_superseded_unproven(self, version: SecretVersion, service_id: str) -> bool:
+    def _is_unproven_with_good_fallback(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether no service has baked on a version, while an older good one is usable."""
         if version.leased:
             return False  # the older credential expires sooner
@@ -241,7 +245,7 @@ class SecretTarget:
 
     before_rollback = version_before_rollback  # released name
 
-    def suspect_for(self, service_id: str) -> SecretVersion | None:
+    def suspect_version_to_try(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that a service has yet to try alone."""
         if not self.mirrors:
             return None
@@ -249,6 +253,8 @@ class SecretTarget:
         if newest.id in self.ended or not newest.has_a_try_left(service_id):
             return None
         return newest
+
+    suspect_for = suspect_version_to_try  # released name
 
 
 def find_target(
@@ -265,13 +271,13 @@ def find_target(
 
     deletions = _deletions_seen_before_outage(secret, versions, world.vault, memory, now)
     for version in (*versions, *others):
-        if deletion := _deletion(version, world.vault, now):
+        if deletion := _deletion_state_of(version, world.vault, now):
             deletions[version.id] = deletion
     destroyed = frozenset(
         version.id for version in versions if deletions.get(version.id) == Deletion.DESTROYED
     )
 
-    number, current, hold = _current_in_vault(secret, world.vault, now)
+    number, current, hold = _current_version_in_vault(secret, world.vault, now)
     target = SecretTarget(
         secret=secret,
         mirrors=tuple(versions),
@@ -287,7 +293,7 @@ def find_target(
     return _target_for_current_version(target, current, instance, world.swarm, memory)
 
 
-def _current_in_vault(
+def _current_version_in_vault(
     secret: DesiredSecret, vault: VaultView, now: float
 ) -> tuple[int | None, Identity | None, Hold | None]:
     """Return the number and identity of Vault's current version, and a hold if it is unusable.
@@ -302,13 +308,13 @@ def _current_in_vault(
     if current is None or isinstance(current, Identity):
         return number, current, None
     reason, message = current  # Vault answered, but its current version cannot be used
-    return number, None, _hold(secret, reason, message)
+    return number, None, _make_hold(secret, reason, message)
 
 
 def _unreadable_hold(secret: DesiredSecret, document: Unreadable, vault: VaultView) -> Hold:
     waits = document.reason == Reason.LOOKING_AGAIN
-    hold = _hold(secret, document.reason, document.message, waits=waits)
-    hold = replace(hold, steps=steps_of(document))
+    hold = _make_hold(secret, document.reason, document.message, waits=waits)
+    hold = replace(hold, steps=advice_for_vault_error(document))
     return (
         replace(hold, next_read=vault.again)
         if document.is_vault_unavailable and vault.again
@@ -342,7 +348,7 @@ def _deletions_seen_before_outage(
     return deletions
 
 
-def _deletion(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
+def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
     """Return a version's deletion state from Vault's answer, or else from the version's label."""
     if version.deletion == Deletion.DESTROYED:
         return version.deletion  # final, even if a restore of Vault brings the version back
@@ -371,7 +377,7 @@ def _target_for_current_version(
             f"Vault's current version of {secret.source} is {current.version}, older than"
             f" {target.mirrors[0].docker_name}; a snapshot restored, or a standby that lags"
         )
-        return replace(target, hold=_hold(secret, Reason.VERSION_WENT_BACK, message))
+        return replace(target, hold=_make_hold(secret, Reason.VERSION_WENT_BACK, message))
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
     if copies and needs_recreating(copies[0], secret, swarm):
@@ -381,12 +387,12 @@ def _target_for_current_version(
     if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
         # One of the hand-made Docker secrets may be this version.
         message = "hand-made Docker secrets are adopted first"
-        return replace(target, hold=_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
+        return replace(target, hold=_make_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
 
-    return _with_creation(target, current, copies, instance, swarm, memory)
+    return _with_create_action(target, current, copies, instance, swarm, memory)
 
 
-def _with_creation(
+def _with_create_action(
     target: SecretTarget,
     current: Identity,
     copies: Sequence[SecretVersion],
@@ -406,9 +412,11 @@ def _with_creation(
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
         if copies:
-            creation = _as_resync(creation, remade, _copy_to_compare(target, copies, swarm), swarm)
+            creation = _as_resync_action(
+                creation, remade, _version_to_compare_for_resync(target, copies, swarm), swarm
+            )
         pending = swarm.wishes.get(target.secret.name)
-        if rollback := rollback_excluding_write(current, target.mirrors, pending):
+        if rollback := rollback_requested_after_write(current, target.mirrors, pending):
             creation = replace(creation, labels={**creation.labels, **quarantine_labels(rollback)})
         return replace(target, create=creation)
     if copies:
@@ -543,32 +551,34 @@ def _create_action_or_hold(
         remade: How often this Vault version has been recreated; 0 for its first Docker secret.
     """
     secret = target.secret
-    verdict = content_verdict_for(secret, current, swarm, memory)
+    verdict = content_refusal_for(secret, current, swarm, memory)
     if verdict and not is_damage_approved(verdict, secret.name, target.all_versions, swarm):
         message = f"version {current.version} of {secret.source}: {verdict.message}"
-        return _hold(secret, verdict.reason, message)
+        return _make_hold(secret, verdict.reason, message)
 
     holder: DockerSecret | None = None
     for docker_name in candidate_docker_names(secret.first_file_base_name, current, remade):
         holder = secret_occupying_name(secret, docker_name, instance, swarm)
         if holder is None:
             action = _create_action(target, current, docker_name, instance)
-            earlier = versions_to_compare_flaws(secret.name, current, target.all_versions, swarm)
+            earlier = reference_versions_for_damage_check(
+                secret.name, current, target.all_versions, swarm
+            )
             return replace(action, predecessors=earlier)
         if (secret.content.files or secret.content.lease) and not swarm.is_managed(holder.id):
             continue  # a secret with files or a lease cannot adopt it, so try the next name
-        if not _is_own(holder, instance, swarm):
+        if not _is_own_version_or_file(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret
         # that adopted it. The next name has a suffix (I12).
     return _name_taken_hold(secret, current, holder, instance, swarm)
 
 
-def _is_own(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
+def _is_own_version_or_file(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
     """Return whether a Docker secret is a version of this instance, or a file of one."""
     if holder.labels.get(INSTANCE) != instance:
         return False
-    return holder.id in swarm.version_by_id or is_part(holder.labels)
+    return holder.id in swarm.version_by_id or is_extra_file_of_version(holder.labels)
 
 
 def _create_action(
@@ -589,7 +599,7 @@ def _create_action(
     )
 
 
-def _as_resync(
+def _as_resync_action(
     action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
 ) -> CreateSecret:
     """Turn the action that creates a version into the action that recreates it for ``resync``."""
@@ -604,7 +614,7 @@ def _as_resync(
     )
 
 
-def _copy_to_compare(
+def _version_to_compare_for_resync(
     target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
     """Return the existing Docker secret of a version that `resync` compares the new bytes with.
@@ -646,14 +656,16 @@ def secret_occupying_name(
     secret: DesiredSecret, docker_name: str, instance: str, swarm: SwarmView
 ) -> DockerSecret | None:
     """Return the Docker secret that occupies a new version's name, or that of one of its files."""
-    parts = part_names(secret.name, list(secret.content.by_file), docker_name).values()
+    parts = docker_names_of_extra_files(
+        secret.name, list(secret.content.by_file), docker_name
+    ).values()
     for name in (docker_name, *parts):
         if holder := swarm.secret_occupying(name, instance):
             return holder
     return None
 
 
-def content_verdict_for(
+def content_refusal_for(
     secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
 ) -> ContentVerdict | None:
     """Return the record that a Vault version's content was refused; None if it was not.
@@ -667,7 +679,7 @@ def content_verdict_for(
     return None
 
 
-def _hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:
+def _make_hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=secret.name, reason=reason, message=message, waits=waits)
 
 
@@ -675,4 +687,4 @@ def _hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = 
 Target = SecretTarget
 missing_service = missing_service_message
 name_holder = secret_occupying_name
-refusal = content_verdict_for
+refusal = content_refusal_for

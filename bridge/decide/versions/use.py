@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.same_content import (
-    same_value_ids as same_value_ids,  # noqa: PLC0414 - released here
+    version_ids_with_same_value as version_ids_with_same_value,  # noqa: PLC0414 - released here
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
@@ -21,7 +21,7 @@ from bridge.model.swarm.task_history import RECOVERY_PERIOD as RECOVERY_PERIOD  
 from bridge.model.swarm.view import SwarmView
 
 
-def ids_with_needed_value(
+def version_ids_with_needed_value(
     newest: SecretVersion,
     older: Sequence[SecretVersion],
     swarm: SwarmView,
@@ -40,7 +40,7 @@ def ids_with_needed_value(
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
     if is_unconfirmed or has_recent_failures(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad
-    same = same_value_ids(newest, older)
+    same = version_ids_with_same_value(newest, older)
     needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}
     if newest.quarantined:
         # Services are about to roll back. Revoking the previous value would lock them out.
@@ -73,26 +73,28 @@ def has_recent_failures(newest: SecretVersion, swarm: SwarmView, now: float) -> 
 
 def recent_failures_on(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
     """Yield the tasks that failed within ``RECENT_FAILURE_SECONDS``, perhaps due to a version."""
-    for history in swarm.histories_on(version.id):
+    for history in swarm.task_histories_using_secret(version.id):
         for task in history.recent_failures(now):
-            if _may_be_to_blame(version, task, swarm, now):
+            if _may_have_caused_task_failure(version, task, swarm, now):
                 yield task
 
 
-def has_failures_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def has_repeated_task_failures(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether a replica fails repeatedly on a version, even if its task is up just now."""
-    return any(tasks_delaying_success(version, swarm, now))
+    return any(repeatedly_failing_tasks(version, swarm, now))
 
 
-def tasks_delaying_success(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
+def repeatedly_failing_tasks(
+    version: SecretVersion, swarm: SwarmView, now: float
+) -> Iterator[Task]:
     """Yield the tasks that recently failed on a version, in a slot with repeated failures."""
-    for history in swarm.histories_on(version.id):
+    for history in swarm.task_histories_using_secret(version.id):
         yield from history.failures_delaying_success(version.id, now)
 
 
-def must_delay_success(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
+def may_be_in_crash_loop(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether tasks crash on a version, or Swarm's task history is too short to tell."""
-    return has_failures_delaying_success(version, swarm, now) or any(
+    return has_repeated_task_failures(version, swarm, now) or any(
         tasks_that_may_hide_crashes_on(version, swarm, now)
     )
 
@@ -104,11 +106,13 @@ def tasks_that_may_hide_crashes_on(
 
     Swarm keeps few finished tasks, so it may have dropped the crashed tasks that these replaced.
     """
-    for history in swarm.histories_on(version.id):
+    for history in swarm.task_histories_using_secret(version.id):
         yield from history.tasks_that_may_hide_crashes(now)
 
 
-def _may_be_to_blame(newest: SecretVersion, task: Task, swarm: SwarmView, now: float) -> bool:
+def _may_have_caused_task_failure(
+    newest: SecretVersion, task: Task, swarm: SwarmView, now: float
+) -> bool:
     """Return whether a version may have made a task fail, and not another of the task's secrets."""
     others = task.secret_ids - {newest.id}
     if newest.id not in task.secret_ids:
@@ -158,11 +162,11 @@ def services_with_untried_files(
     Args:
         undecided: Ids of the services whose tasks do not count as proof yet.
     """
-    takes = _files_of_jobs_and_unplaced(version, swarm)
+    takes = _files_of_jobs_and_unplaced_services(version, swarm)
     tried = _files_proved_earlier(version, swarm)
     for service, files in _services_with_files(version, swarm):
         takes[service.name] = files
-        if service.id not in undecided and has_run_on(service, version, swarm):
+        if service.id not in undecided and has_service_run_version(service, version, swarm):
             tried |= takes[service.name]
     for mapping in secret.services:
         listed = swarm.service_by_name.get(mapping.service)
@@ -174,7 +178,9 @@ def services_with_untried_files(
     return sorted(name for name, files in takes.items() if (files & version.files.keys()) - tried)
 
 
-def _files_of_jobs_and_unplaced(version: SecretVersion, swarm: SwarmView) -> dict[str, set[str]]:
+def _files_of_jobs_and_unplaced_services(
+    version: SecretVersion, swarm: SwarmView
+) -> dict[str, set[str]]:
     """Return the secret's files that each job or unschedulable service takes, by service name."""
     takes: dict[str, set[str]] = {}
     for other in swarm.versions_of(version.instance, version.secret):
@@ -219,7 +225,7 @@ def _services_with_files(
                 yield service, {other.file for other in aliases if other.id in service.docker_ids}
 
 
-def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
+def has_service_run_version(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a service has run a task with a version.
 
     The caller must know that the service's update has finished.
@@ -238,13 +244,15 @@ def has_run_on(service: Service, version: SecretVersion, swarm: SwarmView) -> bo
 
 
 # Former names, which are released.
-same_content = same_value_ids
+same_value_ids = version_ids_with_same_value
+has_run_on = has_service_run_version
+same_content = version_ids_with_same_value
 RECOVERED = RECOVERY_PERIOD
-needed_values = ids_with_needed_value
+needed_values = version_ids_with_needed_value
 failed_lately = has_recent_failures
 recent_failures = recent_failures_on
-crashes_on = has_failures_delaying_success
-crash_loop_tasks = tasks_delaying_success
-may_crash_on = must_delay_success
+crashes_on = has_repeated_task_failures
+crash_loop_tasks = repeatedly_failing_tasks
+may_crash_on = may_be_in_crash_loop
 unexplained_tasks = tasks_that_may_hide_crashes_on
 untried_by = services_with_untried_files

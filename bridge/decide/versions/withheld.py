@@ -69,11 +69,11 @@ class VersionFacts:
     is_read_from_vault: bool = False
 
 
-def _always(_version: SecretVersion, _facts: VersionFacts) -> bool:
+def _always_true(_version: SecretVersion, _facts: VersionFacts) -> bool:
     return True
 
 
-def _was_the_former_version(_: SecretVersion, facts: VersionFacts) -> bool:
+def _is_former_version_of_service(_: SecretVersion, facts: VersionFacts) -> bool:
     return facts.service_had_it and not facts.is_newer
 
 
@@ -93,24 +93,24 @@ WITHHOLDING_EXCEPTIONS: Mapping[
     tuple[WithholdingCause, HandoutPurpose], Callable[[SecretVersion, VersionFacts], bool]
 ] = {
     # People delete a former version to tidy up, and `delete_version_after` does so by itself.
-    (WithholdingCause.DELETED, HandoutPurpose.ROLLBACK): _was_the_former_version,
-    (WithholdingCause.DELETED, HandoutPurpose.DEPLOY): _always,
+    (WithholdingCause.DELETED, HandoutPurpose.ROLLBACK): _is_former_version_of_service,
+    (WithholdingCause.DELETED, HandoutPurpose.DEPLOY): _always_true,
     # A deploy with it changes nothing, and one without it would change all services (I9).
     (WithholdingCause.DELETED, HandoutPurpose.RENDER): _all_services_have_it,
     (WithholdingCause.DESTROYED, HandoutPurpose.RENDER): _all_services_have_it,
     # Each finished rotation declares its former version unused. The command warns of that.
     (WithholdingCause.DECLARED_UNUSED, HandoutPurpose.COMMAND): _is_directly_previous,
     # No deploy can name it any more, and its removal has not retired the value.
-    (WithholdingCause.REMOVED, HandoutPurpose.DEPLOY): _always,
+    (WithholdingCause.REMOVED, HandoutPurpose.DEPLOY): _always_true,
     (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.ROLLBACK): _is_known_to_work,
     # Admission holds these service by service, since a suspect gets one more try (I11).
-    (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.ROLLOUT): _always,
-    (WithholdingCause.QUARANTINED, HandoutPurpose.ROLLOUT): _always,
-    (WithholdingCause.QUARANTINED, HandoutPurpose.ROLLBACK): _always,
-    (WithholdingCause.QUARANTINED, HandoutPurpose.COMMAND): _always,
+    (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.ROLLOUT): _always_true,
+    (WithholdingCause.QUARANTINED, HandoutPurpose.ROLLOUT): _always_true,
+    (WithholdingCause.QUARANTINED, HandoutPurpose.ROLLBACK): _always_true,
+    (WithholdingCause.QUARANTINED, HandoutPurpose.COMMAND): _always_true,
     # The value is valid. The bridge rolls the service back, and switches the alias.
-    (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.DEPLOY): _always,
-    (WithholdingCause.QUARANTINED, HandoutPurpose.DEPLOY): _always,
+    (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.DEPLOY): _always_true,
+    (WithholdingCause.QUARANTINED, HandoutPurpose.DEPLOY): _always_true,
 }
 """The condition under which a cause does not withhold a version. Without an entry it does."""
 
@@ -120,7 +120,7 @@ def withholding_cause(
 ) -> WithholdingCause | None:
     """Return the first cause that keeps a version from tasks; None if it may reach them."""
     facts = facts or VersionFacts()
-    for cause in _causes(version, purpose, facts):
+    for cause in _withholding_causes(version, purpose, facts):
         is_excepted = WITHHOLDING_EXCEPTIONS.get((cause, purpose))
         if is_excepted is None or not is_excepted(version, facts):
             return cause
@@ -145,7 +145,7 @@ def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
     return Deletion.NONE if deletion == version.allowed else deletion
 
 
-def _causes(
+def _withholding_causes(
     version: SecretVersion, purpose: HandoutPurpose, facts: VersionFacts
 ) -> Iterator[WithholdingCause]:
     deletion = version.deletion if facts.deletion is None else facts.deletion

@@ -19,10 +19,10 @@ def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -
 
 def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
     """Join the steps into one paragraph, linked by "Then" or "Or", without the last full stop."""
-    return ". ".join(linked_sentences(steps, sentence_of))
+    return ". ".join(sentences_with_then_or(steps, sentence_of))
 
 
-def linked_sentences(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
+def sentences_with_then_or(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
     """Return a sentence for each step; all but the first begin with "Then" or "Or"."""
     sentences: list[str] = []
     for step in steps:

@@ -20,9 +20,9 @@ def write_steps(steps: Steps) -> list[dict[str, Any]]:
     """Return the steps as JSON values, without the fields that have their default."""
     written = []
     for step in steps:
-        raw = _without_defaults(step)
+        raw = _non_default_fields(step)
         if step.action:
-            raw["action"] = [type(step.action).__name__, _without_defaults(step.action)]
+            raw["action"] = [type(step.action).__name__, _non_default_fields(step.action)]
         raw |= {key: raw[key].name for key in ("needs", "by") if key in raw}
         written.append(raw)
     return written
@@ -40,10 +40,10 @@ def read_steps(written: Any) -> Steps:
 
 
 def _read_step(raw: dict[str, Any]) -> Step:
-    values = _arguments(raw)
+    values = _with_lists_as_tuples(raw)
     if "action" in raw:
         name, arguments = raw["action"]
-        values["action"] = _ACTIONS[name](**_arguments(arguments))
+        values["action"] = _ACTIONS[name](**_with_lists_as_tuples(arguments))
     if "needs" in raw:
         values["needs"] = SourceTrait[raw["needs"]]
     if "by" in raw:
@@ -51,10 +51,10 @@ def _read_step(raw: dict[str, Any]) -> Step:
     return Step(**values)
 
 
-def _without_defaults(value: Step | StepAction) -> dict[str, Any]:
+def _non_default_fields(value: Step | StepAction) -> dict[str, Any]:
     pairs = ((field, getattr(value, field.name)) for field in fields(value))
     return {field.name: given for field, given in pairs if given != field.default}
 
 
-def _arguments(raw: dict[str, Any]) -> dict[str, Any]:
+def _with_lists_as_tuples(raw: dict[str, Any]) -> dict[str, Any]:
     return {key: tuple(value) if isinstance(value, list) else value for key, value in raw.items()}

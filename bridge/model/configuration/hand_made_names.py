@@ -65,7 +65,7 @@ def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:
     return [name for name in secret.former_names if not _WILDCARDS.isdisjoint(name)]
 
 
-def entries_by_exact_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
+def entry_names_by_hand_made_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
     """Map each name that a hand-made Docker secret may have to its configured secret's name.
 
     The result is the ``owners`` argument of ``belongs_to_other_entry``.

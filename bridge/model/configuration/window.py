@@ -45,10 +45,12 @@ class Window:
         Raises:
             ValueError: The text is invalid, or the time zone is unknown.
         """
-        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_plain_separator, allow.strip()))
+        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_comma_or_hyphen, allow.strip()))
         if match is None:
             raise ValueError("days and times are needed, as in `Mon-Fri 22:00-04:00`")
-        opens, closes = (_minutes(match[group], match[group + 1]) for group in (2, 4))
+        opens, closes = (
+            _minutes_after_midnight(match[group], match[group + 1]) for group in (2, 4)
+        )
         try:
             ZoneInfo(zone)
         except (ZoneInfoNotFoundError, ValueError, OSError):
@@ -56,14 +58,17 @@ class Window:
                 f"there is no time zone {zone}; one is named `Europe/Berlin`"
             ) from None
         return cls(
-            _days(match[1] or "Mon-Sun"), opens % _MINUTES_PER_DAY, closes % _MINUTES_PER_DAY, zone
+            _parse_weekdays(match[1] or "Mon-Sun"),
+            opens % _MINUTES_PER_DAY,
+            closes % _MINUTES_PER_DAY,
+            zone,
         )
 
     def is_open(self, now: float) -> bool:
         """Return whether the window is open at ``now``, in seconds since the epoch."""
         zone = ZoneInfo(self.zone)
         local = _local_time(now, zone)
-        for start, end in self._spans(local, days_ahead=0):
+        for start, end in self._local_open_periods(local, days_ahead=0):
             if start <= local < end:
                 return True
             jump = _clock_jump_time(start, zone)
@@ -76,8 +81,8 @@ class Window:
     def next_opening(self, now: float) -> float:
         """Return when the window next opens, in seconds since the epoch."""
         zone = ZoneInfo(self.zone)
-        for start, end in self._spans(_local_time(now, zone), days_ahead=8):
-            for opening in _openings(start, end, zone):
+        for start, end in self._local_open_periods(_local_time(now, zone), days_ahead=8):
+            for opening in _possible_opening_times(start, end, zone):
                 if opening > now and self.is_open(opening):
                     return opening
         raise AssertionError("a window needs at least one day of the week")
@@ -88,10 +93,14 @@ class Window:
         The times are seconds since the epoch, and the range is counted in whole days.
         """
         zone = ZoneInfo(self.zone)
-        for start, end in self._spans(_local_time(now, zone), timedelta(seconds=seconds).days):
+        for start, end in self._local_open_periods(
+            _local_time(now, zone), timedelta(seconds=seconds).days
+        ):
             yield start.replace(tzinfo=zone).timestamp(), end.replace(tzinfo=zone).timestamp()
 
-    def _spans(self, local: datetime, days_ahead: int) -> Iterator[tuple[datetime, datetime]]:
+    def _local_open_periods(
+        self, local: datetime, days_ahead: int
+    ) -> Iterator[tuple[datetime, datetime]]:
         """Yield the window's local opening and closing times, from the day before ``local`` on."""
         midnight = local.replace(hour=0, minute=0, second=0, microsecond=0)
         length = timedelta(
@@ -130,7 +139,7 @@ def _clock_jump_time(local: datetime, zone: ZoneInfo) -> float | None:
     return first + bisect_left(range(int(first), int(last)), True, key=has_jumped)
 
 
-def _openings(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
+def _possible_opening_times(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
     """Return when the local clock may enter the span from ``start`` to ``end``, earliest first.
 
     There can be several such moments around a change to or from summer time.
@@ -151,7 +160,7 @@ def next_window_opening(windows: Iterable[Window], now: float) -> float | None:
     return min(window.next_opening(now) for window in windows)
 
 
-def longest_closure(windows: Iterable[Window], now: float) -> float:
+def longest_seconds_without_window(windows: Iterable[Window], now: float) -> float:
     """Return the longest time, in seconds, during which no window is open; 0 if there is none.
 
     It looks a year ahead, since the end of summer time lengthens one closure.
@@ -167,29 +176,29 @@ def longest_closure(windows: Iterable[Window], now: float) -> float:
     return longest
 
 
-def _plain_separator(match: re.Match[str]) -> str:
+def _comma_or_hyphen(match: re.Match[str]) -> str:
     return "," if match[1] == "," else "-"
 
 
-def _minutes(hours: str, minutes: str) -> int:
+def _minutes_after_midnight(hours: str, minutes: str) -> int:
     total = int(hours) * 60 + int(minutes)
     if total > _MINUTES_PER_DAY or int(minutes) > 59:  # noqa: PLR2004 - minutes of an hour
         raise ValueError(f"{hours}:{minutes} is not a time of day")
     return total
 
 
-def _days(text: str) -> frozenset[int]:
+def _parse_weekdays(text: str) -> frozenset[int]:
     days: set[int] = set()
     for part in text.split(","):
         match = _DAY_RANGE.fullmatch(part)
         if match is None:
             raise ValueError(f"`{part}` is not a day: {', '.join(_SHORT_DAYS)} or Mon-Fri")
-        first, last = (_day(name) for name in (match[1], match[2] or match[1]))
+        first, last = (_parse_weekday(name) for name in (match[1], match[2] or match[1]))
         days |= {(first + offset) % 7 for offset in range((last - first) % 7 + 1)}
     return frozenset(days)
 
 
-def _day(name: str) -> int:
+def _parse_weekday(name: str) -> int:
     for number, day in enumerate(_DAYS):
         if name.capitalize() in (day, _SHORT_DAYS[number]):
             return number

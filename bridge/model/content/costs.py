@@ -66,16 +66,16 @@ def _checked_bits(count: int) -> int:
     return count
 
 
-def _width(value: object) -> int:
+def _length_implied_by(value: object) -> int:
     """Return how long an argument may make a template's output: ``80`` for 80, ``2`` for "ab"."""
     return abs(value) if isinstance(value, int) else len(value) if isinstance(value, Sized) else 0
 
 
-def _text(value: object) -> str:
+def _as_str(value: object) -> str:
     return value.decode("latin-1") if isinstance(value, bytes) else str(value)
 
 
-def _numbers_in(text: str) -> int:
+def _sum_of_numbers_in(text: str) -> int:
     return sum(map(int, re.findall(r"\d+", text)))
 
 
@@ -83,7 +83,7 @@ def _product_cost(left: object, right: object) -> int:
     if isinstance(left, int) == isinstance(right, int):
         return 0
     count, repeated = (left, right) if isinstance(left, int) else (right, left)
-    return checked_size(_width(count) * (size_of(repeated) - STEP_COST))
+    return checked_size(_length_implied_by(count) * (size_of(repeated) - STEP_COST))
 
 
 def _power_cost(base: object, exponent: object) -> int:
@@ -93,10 +93,10 @@ def _power_cost(base: object, exponent: object) -> int:
 
 
 def _printf_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
-    specs = " ".join(re.findall(r"[%)][-#+ ]*([-#+ \d.*]*)", _text(text)))
-    stars = sum(map(_width, args)) if "*" in specs else 0
-    named = _text(text).count("%(") * max(map(size_of, kwargs.values()), default=0)
-    return checked_size(_numbers_in(specs) + stars + named)
+    specs = " ".join(re.findall(r"[%)][-#+ ]*([-#+ \d.*]*)", _as_str(text)))
+    stars = sum(map(_length_implied_by, args)) if "*" in specs else 0
+    named = _as_str(text).count("%(") * max(map(size_of, kwargs.values()), default=0)
+    return checked_size(_sum_of_numbers_in(specs) + stars + named)
 
 
 def _modulo_cost(left: object, num: object = 2) -> int:
@@ -113,7 +113,7 @@ class _SizeCheckingFormatter(SandboxedFormatter):
     size = 0
 
     def format_field(self, value: Any, format_spec: str) -> Any:
-        self.size = checked_size(self.size + size_of(value) + _numbers_in(format_spec))
+        self.size = checked_size(self.size + size_of(value) + _sum_of_numbers_in(format_spec))
         return super().format_field(value, format_spec)
 
 
@@ -127,7 +127,7 @@ def _format_cost(text: str, /, *args: Any, **kwargs: Any) -> int:
 
 
 def _padding_cost(_subject: object, /, *args: Any, **kwargs: Any) -> int:
-    return checked_size(sum(map(_width, (*args, *kwargs.values()))))
+    return checked_size(sum(map(_length_implied_by, (*args, *kwargs.values()))))
 
 
 def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
@@ -136,25 +136,27 @@ def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
 
 
 def _join_cost(items: Iterable[object], d: object = "", attribute: object = None) -> int:
-    return checked_size(_width(items) * len(_text(d))) + per_item_cost(items, attribute)
+    return checked_size(_length_implied_by(items) * len(_as_str(d))) + per_item_cost(
+        items, attribute
+    )
 
 
 def _replace_cost(text: object, old: object, new: object, count: object = None) -> int:
-    replacements = _text(text).count(_text(old))
+    replacements = _as_str(text).count(_as_str(old))
     replacements = (
         min(replacements, count) if isinstance(count, int) and count >= 0 else replacements
     )
-    return checked_size(replacements * len(_text(new)))
+    return checked_size(replacements * len(_as_str(new)))
 
 
 def _indent_cost(text: object, width: object = 4, *_args: Any, **_kwargs: Any) -> int:
-    return checked_size((len(_text(text).splitlines()) + 1) * _width(width))
+    return checked_size((len(_as_str(text).splitlines()) + 1) * _length_implied_by(width))
 
 
 def _json_cost(value: object, indent: object = None) -> int:
-    size, depth, level = checked_size(_width(indent)), 0, [value]
+    size, depth, level = checked_size(_length_implied_by(indent)), 0, [value]
     while indent and level:
-        size = checked_size(size + 2 * depth * len(level) * _width(indent))
+        size = checked_size(size + 2 * depth * len(level) * _length_implied_by(indent))
         inner = (
             container.values() if isinstance(container, dict) else container for container in level
         )
@@ -185,7 +187,10 @@ def _quadratic_cost(subject: object, /, *args: Any, **kwargs: Any) -> int:
 
 def _sum_cost(items: object, attribute: object = None, start: object = 0) -> int:
     copied = size_of((items, start)) if isinstance(start, Sized) else 0
-    return per_item_cost(items, attribute) + _width(items) * copied // _NATIVE_OPS_PER_CHARACTER
+    return (
+        per_item_cost(items, attribute)
+        + _length_implied_by(items) * copied // _NATIVE_OPS_PER_CHARACTER
+    )
 
 
 def _codec_cost(text: object, encoding: str = "utf-8", errors: str = "") -> int:
@@ -216,7 +221,7 @@ OPERATION_COSTS: dict[str, Cost] = {
     "indent": _indent_cost,
     "join": _join_cost,
     "replace": _replace_cost,
-    "round": lambda _number, precision=0, *_, **__: _checked_bits(_width(precision)),
+    "round": lambda _number, precision=0, *_, **__: _checked_bits(_length_implied_by(precision)),
     "sum": _sum_cost,
     "tojson": _json_cost,
     "trim": _search_cost,
@@ -229,7 +234,7 @@ METHOD_COSTS: dict[str, Cost] = {
     **dict.fromkeys(("lstrip", "rstrip", "strip"), _search_cost),
     **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search_cost),
     **dict.fromkeys(("decode", "encode"), _codec_cost),
-    "expandtabs": lambda text, tabsize=8: checked_size(_text(text).count("\t") * tabsize),
+    "expandtabs": lambda text, tabsize=8: checked_size(_as_str(text).count("\t") * tabsize),
     "format": _format_cost,
     "fromkeys": lambda _type, keys, *_: per_item_cost(keys),
     "format_map": lambda text, mapping: _format_cost(text, **mapping),

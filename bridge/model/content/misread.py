@@ -29,7 +29,7 @@ def field_expression(name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _NameRun:
+class _PossibleFieldName:
     """A text in a template that may be meant as one field name, such as ``tls-key.pem``.
 
     It consists of names, dots, dashes and slashes, without a space.
@@ -45,7 +45,9 @@ class _NameRun:
     sign: str
 
 
-def _name_runs(environment: jinja2.Environment, template: str) -> Iterator[_NameRun]:
+def _possible_field_names(
+    environment: jinja2.Environment, template: str
+) -> Iterator[_PossibleFieldName]:
     """Yield each text in a template's expressions that may be meant as one field name.
 
     Examples are ``tls-key.pem`` and plain names such as ``password``.
@@ -59,7 +61,7 @@ def _name_runs(environment: jinja2.Environment, template: str) -> Iterator[_Name
         roots = {name: sign for sign, name in parts if sign != "." and not name[0].isdigit()}
         sign = next(filter(None, roots.values()), "")
         line = expressions.count("\n", 0, match.start()) + 1
-        yield _NameRun(match[0], line, frozenset(roots), sign)
+        yield _PossibleFieldName(match[0], line, frozenset(roots), sign)
 
 
 def misparsed_name_error(
@@ -70,7 +72,7 @@ def misparsed_name_error(
     Args:
         looked_up: The names that the template does not define itself.
     """
-    for spelling in _name_runs(environment, template):
+    for spelling in _possible_field_names(environment, template):
         if spelling.sign and spelling.roots <= looked_up:
             return (
                 f"line {spelling.line} of the template: `{spelling.text}` is"
@@ -82,14 +84,14 @@ def misparsed_name_error(
     return ""
 
 
-def inaccessible_field(
+def field_that_jinja_misreads(
     environment: jinja2.Environment, template: str, fields: AbstractSet[str]
 ) -> str:
     """Return a field that the template names in a way that jinja2 misreads; else "".
 
     An example is ``tls.crt``, which jinja2 reads as an attribute of ``tls``.
     """
-    texts = (spelling.text for spelling in _name_runs(environment, template))
+    texts = (spelling.text for spelling in _possible_field_names(environment, template))
     return next(
         (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""
     )
@@ -100,7 +102,7 @@ _PATH = re.compile(r"\bsecret\s+[\"`]/?([\w.-]+)/(data/|creds/|static-creds/)?([
 _FIELD = re.compile(r"\.Data(?:\.data)?+(?:\.(\w+)|\s+\"([\w.-]+)\")")
 
 
-def agent_advice(template: str) -> str:
+def advice_for_vault_agent_template(template: str) -> str:
     """Return advice for converting a Vault Agent template; empty for any other syntax.
 
     Call this for a template that jinja2 cannot parse. The advice quotes only the path and field
@@ -128,6 +130,7 @@ def agent_advice(template: str) -> str:
 
 
 # Former names, which are released.
+agent_advice = advice_for_vault_agent_template
 reaching = field_expression
 misread = misparsed_name_error
-unreached = inaccessible_field
+unreached = field_that_jinja_misreads

@@ -106,14 +106,14 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             data = _render_raw(fields, content)
         case Format.JSON:
             text = json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
-            data = _encoded(text)
+            data = _encode_utf8(text)
         case Format.DOTENV:
-            data = _encoded(dotenv({name: text_of(fields, name) for name in fields}))
+            data = _encode_utf8(dotenv({name: text_of(fields, name) for name in fields}))
         case Format.TEMPLATE:
             # Importing jinja2 takes longer than most commands run.
             from bridge.model.content.template import render_template  # noqa: PLC0415
 
-            data = _encoded(render_template(content.template or "", fields))
+            data = _encode_utf8(render_template(content.template or "", fields))
         case Format.PKCS12:
             raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "only `pki` makes a keystore")
         case Format.FILES:
@@ -135,7 +135,7 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
 
 def _render_raw(fields: Mapping[str, Any], content: Content) -> bytes:
     name = content.field or ""
-    data = _encoded(text_of(fields, name))
+    data = _encode_utf8(text_of(fields, name))
     if content.decode is None:
         return data
     decoded = from_base64(data, content.decode)
@@ -148,7 +148,7 @@ def _render_raw(fields: Mapping[str, Any], content: Content) -> bytes:
     raise ContentRefused(Reason.NOT_BASE64, message)
 
 
-def _encoded(text: str) -> bytes:
+def _encode_utf8(text: str) -> bytes:
     try:
         return text.encode()
     except UnicodeEncodeError:

@@ -31,7 +31,7 @@ _CONSTANT_TIME = frozenset(("count", "d", "default", "defined", "first", "get", 
 """Filters, tests and methods whose cost does not depend on the size of their subject."""
 
 
-def _spend(cost: int) -> None:
+def _charge_budget(cost: int) -> None:
     left = _remaining_budget.get() - max(cost, 0)
     if left < 0:
         raise OverBudget(f"it takes more than {MAX_STEPS:,} steps")
@@ -44,27 +44,27 @@ def _paid(value: Any) -> Any:
     A generator is charged for each item as the item is consumed.
     """
     if isinstance(value, GeneratorType):
-        return _paid_lazily(value)
-    _spend(size_of(value))
+        return _charge_for_each_yielded_item(value)
+    _charge_budget(size_of(value))
     return value
 
 
-def _paid_lazily(items: Iterable[Any]) -> Iterator[Any]:
+def _charge_for_each_yielded_item(items: Iterable[Any]) -> Iterator[Any]:
     total = 0
     for item in items:
         size = size_of(item)
         total = costs.checked_size(total + size)
-        _spend(size)
+        _charge_budget(size)
         yield item
 
 
 def _iterated(value: Any) -> Any:
-    _spend(costs.per_item_cost(value))
+    _charge_budget(costs.per_item_cost(value))
     return value
 
 
 def _steps(value: Any, count: int) -> Any:
-    _spend(count * STEP_COST)
+    _charge_budget(count * STEP_COST)
     return value
 
 
@@ -86,13 +86,15 @@ def _charge_for_operation(
         for argument in args
     ]
     read = args[1:] if name in _CONSTANT_TIME else args
-    _spend(STEP_COST + sum(map(size_of, (*read, *kwargs.values()))))
+    _charge_budget(STEP_COST + sum(map(size_of, (*read, *kwargs.values()))))
     if cost:
-        _spend(cost(*args, **kwargs))
+        _charge_budget(cost(*args, **kwargs))
     return args
 
 
-def _metered(name: str, function: Callable[..., Any], cost: costs.Cost | None) -> Any:
+def _wrap_with_budget_charges(
+    name: str, function: Callable[..., Any], cost: costs.Cost | None
+) -> Any:
     skipped = int(hasattr(function, "jinja_pass_arg"))  # jinja2 passes its context first
 
     @wraps(function)
@@ -122,7 +124,10 @@ class Sandbox(ImmutableSandboxedEnvironment):
         tables: tuple[dict[str, Any], ...] = self.filters, self.tests, self.binop_table
         for table in tables:
             table.update(
-                {n: _metered(n, f, costs.OPERATION_COSTS.get(n)) for n, f in table.items()}
+                {
+                    n: _wrap_with_budget_charges(n, f, costs.OPERATION_COSTS.get(n))
+                    for n, f in table.items()
+                }
             )
         self.filters.update(
             {payment.__name__: payment for payment in (_paid, _iterated, _steps, _searched)}
@@ -168,7 +173,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         """Compile a template, adding budget charges where jinja2 has no hook, as in loops."""
         tree = self.parse(text)
         for node in list(tree.find_all(nodes.Node)):
-            _insert_charges(node)
+            _insert_budget_charges(node)
         tree.set_lineno(1).set_environment(self)
         return self.from_string(tree, functions)
 
@@ -187,7 +192,7 @@ def _charge_each_iteration(node: nodes.For | nodes.Macro | nodes.CallBlock) -> N
         node.test = node.test and _wrap_in_filter(_steps, node.test, count)
 
 
-def _insert_charges(node: nodes.Node) -> None:
+def _insert_budget_charges(node: nodes.Node) -> None:
     if isinstance(node, nodes.Call | nodes.Filter | nodes.Test) and node.dyn_args:
         node.dyn_args = _wrap_in_filter(_iterated, node.dyn_args)
     match node:

@@ -22,9 +22,9 @@ from bridge.model.content.costs import OverBudget
 from bridge.model.content.fields import from_base64
 from bridge.model.content.misread import (
     FIELDS_VARIABLE,
-    agent_advice,
+    advice_for_vault_agent_template,
     field_expression,
-    inaccessible_field,
+    field_that_jinja_misreads,
     misparsed_name_error,
 )
 from bridge.model.content.sandbox import Sandbox, render
@@ -120,7 +120,10 @@ class _UndefinedNames:
         callees = {id(call.node) for call in tree.find_all(jinja2.nodes.Call)}
         plain = {name.name for name in names if id(name) not in callees}
         called = {name.name: name.lineno for name in names if name.name not in plain}
-        return cls(called, frozenset(plain - {FIELDS_VARIABLE} | set(_fields_by_key(tree))))
+        return cls(
+            called,
+            frozenset(plain - {FIELDS_VARIABLE} | set(_keys_read_from_fields_variable(tree))),
+        )
 
     @property
     def functions(self) -> dict[str, Any]:
@@ -128,23 +131,23 @@ class _UndefinedNames:
         return {name: _FUNCTIONS[name] for name in self.called if name in _FUNCTIONS}
 
 
-def _fields_by_key(tree: jinja2.nodes.Template) -> Iterator[str]:
+def _keys_read_from_fields_variable(tree: jinja2.nodes.Template) -> Iterator[str]:
     """Yield the fields that a template names as ``fields["x"]`` or ``fields.x``."""
     for item in tree.find_all(jinja2.nodes.Getitem):
         name = item.arg.value if isinstance(item.arg, jinja2.nodes.Const) else None
-        if _is_fields(item.node) and isinstance(name, str):
+        if _is_fields_variable(item.node) and isinstance(name, str):
             yield name
     for attribute in tree.find_all(jinja2.nodes.Getattr):
-        if _is_fields(attribute.node) and not hasattr(dict, attribute.attr):
+        if _is_fields_variable(attribute.node) and not hasattr(dict, attribute.attr):
             yield attribute.attr
 
 
-def _is_fields(node: jinja2.nodes.Expr) -> bool:
+def _is_fields_variable(node: jinja2.nodes.Expr) -> bool:
     return isinstance(node, jinja2.nodes.Name) and node.name == FIELDS_VARIABLE
 
 
 @lru_cache(maxsize=64)
-def _compiled(template: str) -> tuple[_UndefinedNames, jinja2.Template]:
+def _compile_within_limits(template: str) -> tuple[_UndefinedNames, jinja2.Template]:
     """Compile a template. Raises ``OverBudget`` or ``jinja2.TemplateError``."""
     if len(template) > MAX_LENGTH:
         raise OverBudget(f"it has more than {MAX_LENGTH:,} characters")
@@ -170,8 +173,12 @@ def _compiled(template: str) -> tuple[_UndefinedNames, jinja2.Template]:
 def fields_in(template: str) -> frozenset[str] | None:
     """Return the fields that a valid template names; None if it may access others too."""
     tree = _environment().parse(template)
-    uses = sum(map(_is_fields, tree.find_all(jinja2.nodes.Name)))
-    return _UndefinedNames.read(tree).wanted if uses == len(list(_fields_by_key(tree))) else None
+    uses = sum(map(_is_fields_variable, tree.find_all(jinja2.nodes.Name)))
+    return (
+        _UndefinedNames.read(tree).wanted
+        if uses == len(list(_keys_read_from_fields_variable(tree)))
+        else None
+    )
 
 
 @lru_cache(maxsize=64)
@@ -182,13 +189,13 @@ def template_error(template: str) -> str:
     value.
     """
     try:
-        names, _ = _compiled(template)
+        names, _ = _compile_within_limits(template)
     except OverBudget as error:
         return f"the template exceeds a limit: {error}"
     except jinja2.TemplateSyntaxError as error:
         message = f"line {error.lineno} of the template: {error.message}"
         message += _FIELD_NAME_HINT if _may_be_field_name_error(error.message or "") else ""
-        return agent_advice(template) or message
+        return advice_for_vault_agent_template(template) or message
     except jinja2.TemplateError as error:
         return str(error)
     tree = _environment().parse(template)
@@ -224,7 +231,7 @@ def render_template(template: str, fields: Mapping[str, Any]) -> str:
         ContentRefused: A field is missing, or the template fails on these fields.
     """
     try:
-        names, compiled = _compiled(template)
+        names, compiled = _compile_within_limits(template)
         return render(compiled, {**fields, FIELDS_VARIABLE: dict(fields)})
     except OverBudget as error:
         message = f"the template exceeds a limit with this version: {error}"
@@ -264,7 +271,7 @@ def _missing_fields_message(
 
 
 def _inaccessible_field_message(template: str, fields: Mapping[str, Any]) -> str:
-    name = inaccessible_field(_environment(), template, fields.keys())
+    name = field_that_jinja_misreads(_environment(), template, fields.keys())
     return (
         name
         and f"`{name}` in the template is not the field {name!r}: write {field_expression(name)}"

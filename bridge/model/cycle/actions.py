@@ -320,11 +320,13 @@ class Annotate:
         )
 
     @property
-    def durations(self) -> list[float]:
+    def completed_rollout_seconds(self) -> list[float]:
         """The duration in seconds of each rollout that these labels mark as finished."""
         records = read_by_name(self.put, ROLL, RollRecord.read).values()
         done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
         return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]
+
+    durations = completed_rollout_seconds  # released name
 
     @property
     def content_dates(self) -> ContentDates | None:
@@ -517,7 +519,7 @@ Chain = tuple[Action, ...]
 """A sequence of actions, each depending on the previous one. A failure aborts only its chain."""
 
 
-def issue_backoff_key(secret: str) -> str:
+def backoff_key_for_issuing(secret: str) -> str:
     """Return the key under which failures to issue a secret's next credential delay the retry."""
     return f"mint {secret}"
 
@@ -531,7 +533,7 @@ def action_key(action: Action) -> str:
         case CreateSecret():
             return f"create {action.docker_name}"
         case MintGeneration():
-            return issue_backoff_key(action.secret)
+            return backoff_key_for_issuing(action.secret)
         case TendGeneration():
             return f"{action.step} {action.docker_name}"
         case Annotate():
@@ -549,12 +551,12 @@ def action_key(action: Action) -> str:
             return f"state {action.secret} {action.reason}"
 
 
-def is_create_secret_key(key: str) -> bool:
+def is_backoff_key_of_create_secret(key: str) -> bool:
     """Return whether a backoff key belongs to a ``CreateSecret``."""
     return key.startswith("create ")
 
 
-def service_id_in_key(key: str) -> str:
+def service_id_in_backoff_key(key: str) -> str:
     """Return the service id in a ``RollService`` backoff key; empty for other actions."""
     verb, _, rest = key.partition(" ")
     return rest.partition(" ")[0] if verb == "roll" else ""
@@ -573,6 +575,6 @@ def affected_names(action: Action) -> tuple[tuple[str, ...], str]:
 
 # Former names, which are released.
 Tend = CredentialStep
-creates_secret = is_create_secret_key
-rolled_service = service_id_in_key
+creates_secret = is_backoff_key_of_create_secret
+rolled_service = service_id_in_backoff_key
 concerns = affected_names

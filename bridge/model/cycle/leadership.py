@@ -18,7 +18,12 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.unchecked import UncheckedCause
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
-from bridge.model.vault.view import Unusable, VaultErrors, steps_of, unusable_version_number
+from bridge.model.vault.view import (
+    Unusable,
+    VaultErrors,
+    advice_for_vault_error,
+    unusable_version_number,
+)
 from bridge.model.versions.labels import PREFIX
 
 HOLDER_LABEL = f"{PREFIX}holder"
@@ -118,7 +123,7 @@ class LeaderLeaseHolder:
                 seen=errors,
                 watch_period=period,
                 ended=False,
-                unchecked=_read_unchecked(raw.get("unchecked")),
+                unchecked=_read_unchecked_causes(raw.get("unchecked")),
             )
             parse_nanoseconds(holder.at)
         except (ValueError, KeyError, TypeError):
@@ -149,7 +154,7 @@ class LeaderLeaseHolder:
     goes_by = has_configuration  # released name
 
 
-def _read_unchecked(raw: object) -> dict[str, UncheckedCause]:
+def _read_unchecked_causes(raw: object) -> dict[str, UncheckedCause]:
     """Parse why the leader cannot test credentials by a database login, by secret name.
 
     A cause that only a later release knows is read as ``INCONCLUSIVE``.
@@ -169,7 +174,11 @@ def write_vault_errors(errors: VaultErrors) -> str:
         name: [error.reason, error.message, error.everywhere, unusable_version_number(error)]
         for name, error in errors.items()
     }
-    steps = {name: write_steps(own) for name, error in errors.items() if (own := steps_of(error))}
+    steps = {
+        name: write_steps(own)
+        for name, error in errors.items()
+        if (own := advice_for_vault_error(error))
+    }
     if steps:
         raw[_STEPS] = [steps]
     return json.dumps(raw, ensure_ascii=False)

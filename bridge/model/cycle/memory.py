@@ -76,13 +76,13 @@ class TaskWatch:
             self,
             since=self.since + seconds,
             looked=self.looked + seconds,
-            up_since=_shifted(self.up_since, seconds),
+            up_since=_shift_times(self.up_since, seconds),
             crashed_at=None if self.crashed_at is None else self.crashed_at + seconds,
         )
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class AliasTrial:
+class TimeOnAliasedVersion:
     """How long a service's tasks have run on a version of a secret that has an alias.
 
     The seconds add up across rollouts, since a deploy may interrupt a rollout.
@@ -104,7 +104,7 @@ class AliasTrial:
     interruptions: int = 0
     is_in_spec: bool = False
 
-    def shifted(self, seconds: float) -> AliasTrial:
+    def shifted(self, seconds: float) -> TimeOnAliasedVersion:
         """Return a copy for a clock that was set forward by ``seconds``."""
         return replace(self, looked=self.looked + seconds)
 
@@ -204,7 +204,7 @@ class Memory:
     lease_ends: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
-    trials: Mapping[tuple[str, str], AliasTrial] = field(default_factory=dict)
+    trials: Mapping[tuple[str, str], TimeOnAliasedVersion] = field(default_factory=dict)
     values: frozenset[str] = frozenset()
     lives: Mapping[str, Life] = field(default_factory=dict)
 
@@ -253,10 +253,10 @@ class Memory:
             backoffs=_shifted_records(self.backoffs, by),
             rolls=rolls,
             second_looks=_shifted_records(self.second_looks, by),
-            vanished=_shifted(self.vanished, by),
-            lease_ends=_shifted(self.lease_ends, by),
-            dates=_shifted(self.dates, by),
-            met=_shifted(self.met, by),
+            vanished=_shift_times(self.vanished, by),
+            lease_ends=_shift_times(self.lease_ends, by),
+            dates=_shift_times(self.dates, by),
+            met=_shift_times(self.met, by),
             trials=_shifted_records(self.trials, by),
             values=self.values,
             lives={key: life.shifted(by) for key, life in self.lives.items()},
@@ -266,10 +266,10 @@ class Memory:
 
 
 _Key = TypeVar("_Key")
-_Record = TypeVar("_Record", TaskWatch, AliasTrial, Backoff, PendingConfirmation)
+_Record = TypeVar("_Record", TaskWatch, TimeOnAliasedVersion, Backoff, PendingConfirmation)
 
 
-def _shifted(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:
+def _shift_times(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:
     return {key: time + seconds for key, time in times.items()}
 
 
@@ -314,5 +314,5 @@ class Outcome:
 
 # Former names, which are released.
 Watch = TaskWatch
-Trial = AliasTrial
+Trial = TimeOnAliasedVersion
 SecondLook = PendingConfirmation

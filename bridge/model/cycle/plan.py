@@ -28,7 +28,7 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.outage import Outage
-from bridge.model.stored.marks import versions_in
+from bridge.model.stored.marks import version_ids_in_references
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, UNUSED
@@ -108,7 +108,7 @@ def only_mirrors(chain: Chain) -> bool:
     return all(isinstance(action, CreateSecret) for action in chain)
 
 
-def needs_fresh_read(chain: Chain) -> bool:
+def needs_fresh_swarm_read(chain: Chain) -> bool:
     """Return whether the swarm objects that these actions rely on must first be read again.
 
     An outdated read is safe only if all the actions are renewals, or all mirror KV versions.
@@ -117,7 +117,7 @@ def needs_fresh_read(chain: Chain) -> bool:
     return not (only_mirrors(chain) or only_renews(chain))
 
 
-def needs_full_read(plan: Plan) -> bool:
+def needs_read_of_whole_swarm(plan: Plan) -> bool:
     """Return whether the whole swarm must be read before a plan is executed.
 
     That is so if an action cannot be undone, or is safe only if a Docker secret is unused.
@@ -161,12 +161,12 @@ def _is_urgent(action: Action) -> bool:
             return True
 
 
-def without_postponed(plan: Plan) -> Plan:
+def without_postponable_actions(plan: Plan) -> Plan:
     """Return the plan without the actions that can wait for the next read of the whole swarm."""
     return replace(plan, chains=tuple(filterfalse(may_be_postponed, plan.chains)))
 
 
-def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
+def vault_paths_to_read_again(plan: Plan, world: World) -> set[Source]:
     """Return the watched Vault paths to read again before a plan is executed.
 
     These are the KV paths of the versions that services get, and the roles from which the plan
@@ -179,7 +179,7 @@ def paths_to_confirm(plan: Plan, world: World) -> set[Source]:
         if not isinstance(action, RollService):
             continue
         for swap in action.swaps:
-            for version_id in (swap.to_id, *versions_in(swap.restore or ())):
+            for version_id in (swap.to_id, *version_ids_in_references(swap.restore or ())):
                 version = world.swarm.version_by_id.get(version_id)
                 if version and not version.identity.source.leased:
                     paths.add(version.identity.source)
@@ -222,6 +222,8 @@ class CycleReport:
 
 
 # Former names, which are released.
+needs_full_read = needs_read_of_whole_swarm
+paths_to_confirm = vault_paths_to_read_again
 renews = only_renews
 keeps_alive = only_keeps_credentials_valid
 is_written = has_writes_besides_renewals

@@ -86,13 +86,15 @@ class SecretChange:
 
     is_intact = matches_task_template  # released name
 
-    def was_sent(self, service: Service) -> bool:
+    def has_service_update_started(self, service: Service) -> bool:
         """Return whether Swarm has started an update of the service since the rollout was recorded.
 
         The version index cannot show this, since the engine also advances it in a rollback. The
         start times are compared for inequality, since the engine's clock may be set back.
         """
         return service.update_started != self.record.started
+
+    was_sent = has_service_update_started  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -62,14 +62,14 @@ class Snapshot:
 def write_view(view: VaultView) -> Json:
     """Return the observed state of Vault as JSON values."""
     paths = [
-        [source_label(source), _write_value(document), view.queried_at(source)]
+        [source_label(source), _write_with_class_name(document), view.queried_at(source)]
         for source, document in view.paths.items()
     ]
     generations = {
         secret_id: [
             generation.as_of,
-            _write_value(generation.lease),
-            _write_value(generation.custody),
+            _write_with_class_name(generation.lease),
+            _write_with_class_name(generation.custody),
         ]
         for secret_id, generation in view.generations.items()
     }
@@ -94,7 +94,7 @@ def write_memory(memory: Memory) -> Json:
         "vanished": dict(memory.vanished),
         "backoffs": backoffs,
         "values": sorted(memory.values),
-        "lives": {key: _write_value(life) for key, life in memory.lives.items()},
+        "lives": {key: _write_with_class_name(life) for key, life in memory.lives.items()},
     }
 
 
@@ -139,7 +139,7 @@ def read_view(raw: Mapping[str, Any]) -> VaultView:
     )
 
 
-def _write_value(value: Document | Unreadable | LookupResult) -> list[Any]:
+def _write_with_class_name(value: Document | Unreadable | LookupResult) -> list[Any]:
     """Return a result from Vault as a JSON list: its class name, then its fields in order."""
     values: list[Any]
     match value:
@@ -181,20 +181,20 @@ def _read_document(raw: list[Any]) -> Document | Unreadable:
             return StaticDocument({str(name): StaticRole(*role) for name, *role in listed})
         case _:
             pass
-    document = _read_plain(raw)
+    document = _read_flat_dataclass(raw)
     if not isinstance(document, RoleDocument | IssuerDocument | Unreadable):
         raise TypeError("no document")
     return document
 
 
 def _read_lookup_result(raw: list[Any]) -> LookupResult:
-    lookup_result = _read_plain(raw)
+    lookup_result = _read_flat_dataclass(raw)
     if not isinstance(lookup_result, Life | Gone | Unknown):
         raise TypeError("no fate")
     return lookup_result
 
 
-def _read_plain(raw: list[Any]) -> object:
+def _read_flat_dataclass(raw: list[Any]) -> object:
     name, *values = raw
     value_type = _PLAIN_TYPES[name]
     # Earlier releases send fewer fields for these.

@@ -91,7 +91,7 @@ def former_aliases_label(recorded: Mapping[str, str], new: Mapping[str, str]) ->
     return json.dumps(dict([*recorded.items(), *new.items()][-_MAX_RECORDED_ALIASES:]))
 
 
-def foreign_labels(labels: Mapping[str, str]) -> dict[str, str]:
+def labels_of_other_tools(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels that other tools put on an alias, such as Portainer's access labels.
 
     A switch copies them to the new alias. A stack's labels are left out, since ``docker stack rm``
@@ -109,13 +109,13 @@ def write_foreign_labels(labels: Mapping[str, str]) -> str | None:
 
     The result is stored in the label ``others.<alias>``.
     """
-    others = foreign_labels(labels)
+    others = labels_of_other_tools(labels)
     return json.dumps(others, sort_keys=True, ensure_ascii=False) if others else None
 
 
 def read_foreign_labels(label: str) -> dict[str, str]:
     """Parse the output of ``write_foreign_labels``; empty if the label is damaged."""
     try:
-        return foreign_labels({key: str(value) for key, value in json.loads(label).items()})
+        return labels_of_other_tools({key: str(value) for key, value in json.loads(label).items()})
     except (ValueError, AttributeError):
         return {}

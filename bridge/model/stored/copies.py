@@ -40,7 +40,7 @@ class LabelCopy(DockerSecret):
     removed: ClassVar[bool] = True
 
 
-def write_copy(secret: LabelCopy) -> str:
+def write_label_copy(secret: LabelCopy) -> str:
     """Serialise a Docker secret's name and labels, as a copy for a label of another object."""
     copy = {
         "revision": secret.revision,
@@ -52,7 +52,7 @@ def write_copy(secret: LabelCopy) -> str:
     return json.dumps(copy, sort_keys=True, ensure_ascii=False)
 
 
-def read_copy(version_id: str, text: str) -> LabelCopy | None:
+def read_label_copy(version_id: str, text: str) -> LabelCopy | None:
     """Parse the copy of a version's name and labels; return None if it is damaged."""
     try:
         copy = json.loads(text)
@@ -68,7 +68,7 @@ def read_copy(version_id: str, text: str) -> LabelCopy | None:
         return None
 
 
-def latest_copies(
+def latest_label_copies(
     keepers: Iterable[Mapping[str, str]], ignored_ids: Collection[str] = ()
 ) -> dict[str, LabelCopy]:
     """Return the latest copy of each version's labels, by version id.
@@ -81,15 +81,15 @@ def latest_copies(
             if not label.startswith(COPY):
                 continue
             version_id = label.removeprefix(COPY)
-            copy = None if version_id in ignored_ids else read_copy(version_id, text)
-            if copy is None or not _belongs_to(copy, labels):
+            copy = None if version_id in ignored_ids else read_label_copy(version_id, text)
+            if copy is None or not _is_same_instance_and_secret(copy, labels):
                 continue
             if version_id not in latest or latest[version_id].revision < copy.revision:
                 latest[version_id] = copy
     return latest
 
 
-def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
+def _is_same_instance_and_secret(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
     """Return whether a copy of labels names the same instance and secret as its keeper.
 
     ``keeper`` has the labels of the Docker secret or config that stores the copy. The check keeps
@@ -100,7 +100,7 @@ def _belongs_to(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
     return is_same and ALIAS_OF not in copy.labels
 
 
-def copies_in_state(labels: Mapping[str, str]) -> dict[str, str]:
+def label_copies_in_state_config(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the state config's copies of versions' labels (``copy.<id>``); empty without any.
 
     The label ``instance`` is included, so that the owner of the copies can be checked.
@@ -117,19 +117,19 @@ def removed_versions(
     Args:
         secrets: All existing Docker secrets of the secrets in question.
         existing_ids: Ids of all Docker secrets, including those that could not be parsed.
-        in_state: The copies in the state config, as ``copies_in_state`` returns them.
+        in_state: The copies in the state config, as ``label_copies_in_state_config`` returns them.
     """
-    copies = latest_copies((in_state, *(secret.labels for secret in secrets)), existing_ids)
+    copies = latest_label_copies((in_state, *(secret.labels for secret in secrets)), existing_ids)
     if not copies:
         return []
-    existing = {_key(version) for version in map(SecretVersion.read, secrets) if version}
+    existing = {_version_key(version) for version in map(SecretVersion.read, secrets) if version}
     removed = []
     for copy in map(intern_secret, copies.values()):
         version = SecretVersion.read(copy)
-        if version and _key(version) not in existing:  # or else it was mirrored again
+        if version and _version_key(version) not in existing:  # or else it was mirrored again
             removed.append(copy)
     return removed
 
 
-def _key(version: SecretVersion) -> tuple[object, ...]:
+def _version_key(version: SecretVersion) -> tuple[object, ...]:
     return version.instance, version.secret, version.identity, version.remade

@@ -71,7 +71,7 @@ class StoredFile(NamedTuple):
     name: str
 
 
-def part_names(secret: str, files: list[str], docker_name: str) -> dict[str, str]:
+def docker_names_of_extra_files(secret: str, files: list[str], docker_name: str) -> dict[str, str]:
     """Return the Docker secret names of a version's other files, by file.
 
     A version with several files has a Docker secret for each. ``docker_name`` is that of the first
@@ -82,7 +82,7 @@ def part_names(secret: str, files: list[str], docker_name: str) -> dict[str, str
     return {file: name_of_file(secret, file) + version for file in others}
 
 
-def part_labels(labels: Mapping[str, str], file: str) -> dict[str, str]:
+def labels_for_extra_file(labels: Mapping[str, str], file: str) -> dict[str, str]:
     """Derive from a version's labels those for the Docker secret of its second or later file.
 
     They omit the ``source`` label, which would mark the Docker secret as a version of its own.
@@ -105,7 +105,7 @@ def first_file_labels(
     return kept | {FILE: file, PARTS: json.dumps(parts), **_LAYOUT}
 
 
-def is_part(labels: Mapping[str, str]) -> bool:
+def is_extra_file_of_version(labels: Mapping[str, str]) -> bool:
     """Return whether a Docker secret holds one of a version's files other than the first.
 
     This is true even if no version lists the Docker secret.
@@ -113,7 +113,7 @@ def is_part(labels: Mapping[str, str]) -> bool:
     return FILE in labels and SECRET in labels and PARTS not in labels
 
 
-def read_parts(labels: Mapping[str, str]) -> dict[str, StoredFile]:
+def read_extra_files(labels: Mapping[str, str]) -> dict[str, StoredFile]:
     """Return the Docker secrets of a version's other files, by file; empty if damaged."""
     try:
         entries = json.loads(labels.get(PARTS, "{}")).items()
@@ -123,5 +123,9 @@ def read_parts(labels: Mapping[str, str]) -> dict[str, StoredFile]:
 
 
 # Former names, which are released.
+part_names = docker_names_of_extra_files
+part_labels = labels_for_extra_file
+is_part = is_extra_file_of_version
+read_parts = read_extra_files
 shared = intern_secret
 first_labels = first_file_labels

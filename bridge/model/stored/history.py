@@ -38,7 +38,7 @@ def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: s
     return ids
 
 
-def without_adoption_marks(versions: Sequence[SecretVersion]) -> list[SecretVersion]:
+def without_quarantines_from_adoption(versions: Sequence[SecretVersion]) -> list[SecretVersion]:
     """Return a secret's versions without the quarantines that ``adopt`` wrote, for reports.
 
     Those quarantines only keep a service on its adopted version, and show no fault.
@@ -55,7 +55,7 @@ def without_adoption_marks(versions: Sequence[SecretVersion]) -> list[SecretVers
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class TimeSpan:
     """A period of time; ``until`` is None while it lasts."""
 
     since: float
@@ -124,7 +124,11 @@ class VersionHistory:
         }
         return {s: RolloutAttempt("", "", at) for s, at in failed.items()} | {
             s: RolloutAttempt(
-                r.at, r.done, failed.get(s, ""), bool(self.version.untried_record(s)), r.skipped
+                r.at,
+                r.done,
+                failed.get(s, ""),
+                bool(self.version.record_if_no_task_ran_and_not_good(s)),
+                r.skipped,
             )
             for s, r in self.version.records.items()
         }
@@ -215,7 +219,7 @@ class VersionHistory:
 
     move = describe_rollout  # released name
 
-    def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> Span:
+    def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> TimeSpan:
         """Return the period in which a credential was valid, or a value without a lease was in use.
 
         The bridge knows how long a value is accepted only if it has a lease. An unknown start is 0.
@@ -226,7 +230,7 @@ class VersionHistory:
         """
         version = self.version
         if version.leased:
-            return Span(
+            return TimeSpan(
                 parse_seconds(version.identity.created, version.created), self.out_of_use_at
             )
         ends = [self.out_of_use_at, *(parse_seconds_or_none(successor.good) for successor in newer)]
@@ -234,10 +238,11 @@ class VersionHistory:
         since = min(
             filter(None, (self.started_at, parse_seconds_or_none(version.good))), default=0.0
         )
-        return Span(since, until)
+        return TimeSpan(since, until)
 
 
 # Former names, which are released.
+Span = TimeSpan
 Attempt = RolloutAttempt
 Setback = QuarantineOrBlock
 Move = RolloutDescription

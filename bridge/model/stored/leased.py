@@ -213,7 +213,7 @@ def user_label(fields: Mapping[str, Any]) -> dict[str, str]:
     return {USER: user} if isinstance(user, str) and user else {}
 
 
-def custody_meta(instance: str, secret: str) -> dict[str, str]:
+def custody_token_metadata(instance: str, secret: str) -> dict[str, str]:
     """Return the Vault token metadata that marks a secret's custody tokens.
 
     The bridge touches no token without it.
@@ -275,4 +275,5 @@ class GenerationView:
 
 
 # Former names, which are released.
+custody_meta = custody_token_metadata
 held_by = split_content_and_lease

@@ -28,7 +28,7 @@ VERSION_ID_KEY = "Of"
 """The key in a recorded reference that holds the version id, if it differs from ``SecretID``."""
 
 
-def versions_in(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
+def version_ids_in_references(references: Iterable[Mapping[str, Any]]) -> frozenset[str]:
     """Return the ids of the versions or hand-made secrets in a rollout record's references."""
     return frozenset(ref.get(VERSION_ID_KEY) or ref["SecretID"] for ref in references)
 
@@ -98,7 +98,7 @@ class RollRecord:
     @property
     def baseline_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback would need."""
-        return versions_in(self.before)
+        return version_ids_in_references(self.before)
 
     before_ids = baseline_ids  # released name
 
@@ -327,7 +327,7 @@ class BlockedRollout:
             return None
 
 
-def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
+def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str]:
     """Return new values for the labels whose stored Docker error may quote a secret value (I6).
 
     Earlier releases stored such errors unmasked in the labels of quarantines and blocked rollouts.
@@ -349,6 +349,8 @@ def masked_marks(labels: Mapping[str, str]) -> dict[str, str]:
 
 
 # Former names, which are released.
+versions_in = version_ids_in_references
+masked_marks = labels_with_engine_errors_masked
 By = QuarantineCause
 aside_label = quarantine_label_name
 Blocked = BlockedRollout

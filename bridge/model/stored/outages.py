@@ -8,7 +8,7 @@ from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timest
 
 
 @dataclass(frozen=True, slots=True)
-class TaskGap:
+class PeriodWithoutTask:
     """A period in which a service has no running task, because it is starting or is down."""
 
     since: float
@@ -19,7 +19,7 @@ class TaskGap:
         return f"{timestamp(self.since)} {'down' if self.is_down else 'starting'}"
 
     @classmethod
-    def read(cls, text: str) -> TaskGap | None:
+    def read(cls, text: str) -> PeriodWithoutTask | None:
         """Parse the label ``no_task.<service id>``; return None if its time is damaged."""
         time, _, state = text.partition(" ")
         since = parse_seconds_or_none(time)

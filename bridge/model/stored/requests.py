@@ -119,7 +119,7 @@ class OperatorRequest:
 
     written = stored_text  # released name
 
-    def excludes_earlier_write(self, write: Identity) -> bool:
+    def sets_aside_unmirrored_version(self, write: Identity) -> bool:
         """Return whether this rollback also sets aside a Vault version that is not mirrored yet.
 
         That is so if the version was written no later than ``written_until``.
@@ -196,7 +196,7 @@ class Pause:
 
     def write(self) -> str:
         """Serialise the pause for a label of the state config."""
-        return json.dumps({"at": self.at, "why": self.why} | _by_entry(self.by))
+        return json.dumps({"at": self.at, "why": self.why} | _requester_json_field(self.by))
 
     @classmethod
     def read(cls, text: str) -> Pause:
@@ -243,7 +243,9 @@ class Approval:
         raw = {"version": self.version, "created": self.created, "at": self.at, "why": self.why}
         flags = {"all_waves": self.all_waves, "outside_windows": self.outside_windows}
         flags["damaged"] = self.damaged
-        return json.dumps(raw | _by_entry(self.by) | {k: True for k, on in flags.items() if on})
+        return json.dumps(
+            raw | _requester_json_field(self.by) | {k: True for k, on in flags.items() if on}
+        )
 
     @classmethod
     def read(cls, text: str) -> Approval | None:
@@ -283,7 +285,7 @@ class FileFieldsRequest:
     def write(self) -> str:
         """Serialise the request for a label of the state config."""
         refused = {"refused": self.refused} if self.refused else {}
-        return json.dumps({"at": self.at} | refused | _by_entry(self.by))
+        return json.dumps({"at": self.at} | refused | _requester_json_field(self.by))
 
     @classmethod
     def read(cls, text: str) -> FileFieldsRequest | None:
@@ -311,7 +313,7 @@ def _read_reason(raw: Mapping[str, object]) -> str:
     return str(raw.get("why", "")).encode(errors="replace").decode()
 
 
-def _by_entry(name: str) -> dict[str, str]:
+def _requester_json_field(name: str) -> dict[str, str]:
     return {"by": name} if name else {}
 
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def same_value_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the newest version's value, ignoring a final newline.
 
     None of them may be revoked. A task may still treat the newline as a difference, so use
-    ``same_bytes_ids`` to ask whether two versions work alike.
+    ``version_ids_with_same_bytes`` to ask whether two versions work alike.
     """
-    same = same_bytes_ids(newest, older)
+    same = version_ids_with_same_bytes(newest, older)
     versions = (newest, *older)
     if not any(version.alike for version in versions):
         return same
@@ -37,7 +37,7 @@ def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:
     return False
 
 
-def same_bytes_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+def version_ids_with_same_bytes(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with exactly the newest version's bytes.
 
     Such versions arise when another field of the Vault path is written. Each one's label ``same``
@@ -47,12 +47,12 @@ def same_bytes_ids(newest: SecretVersion, older: Sequence[SecretVersion]) -> set
     same = {newest.id, newest.same}
     for version in older:
         is_named = version.id in same or (version.same and version.same in same)
-        if is_named or _keeps_all_files(newest, version):
+        if is_named or _lists_all_files_as_unchanged(newest, version):
             same |= {version.id, version.same}
     return same - {""}
 
 
-def _keeps_all_files(newest: SecretVersion, version: SecretVersion) -> bool:
+def _lists_all_files_as_unchanged(newest: SecretVersion, version: SecretVersion) -> bool:
     if not newest.unchanged:
         return False  # the usual case, which needs no list of files
     files = version.files
@@ -67,7 +67,7 @@ def versions_with_other_bytes(
 
     Equal content is recognised even if the versions in between were pruned.
     """
-    same = same_bytes_ids(newest, older)
+    same = version_ids_with_same_bytes(newest, older)
     return [v for v in older if v.id not in same and not _is_unchanged_since(v, newest)]
 
 

@@ -16,7 +16,7 @@ from weakref import WeakValueDictionary
 from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.content_origin import ContentOrigin
-from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_parts
+from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_extra_files
 from bridge.model.stored.leased import Leased, lease_digest
 from bridge.model.stored.marks import (
     FAILURE_CAUSES,
@@ -192,7 +192,9 @@ class SecretVersion:
         object.__setattr__(self, "name", name)
         object.__setattr__(self, "order", (*self.identity.order, self.remade))
         object.__setattr__(self, "rotation", rotation)
-        object.__setattr__(self, "events", tuple((self.id, date) for date in self._dates()))
+        object.__setattr__(
+            self, "events", tuple((self.id, date) for date in self._timer_start_times())
+        )
 
     @property
     def files(self) -> dict[str, StoredFile]:
@@ -360,7 +362,7 @@ class SecretVersion:
         """
         return self.counts_as_working or (self.baked_anywhere and not self.unconfirmed)
 
-    def is_unconfirmed_by(self, service_name: str) -> bool:
+    def awaits_confirmation_from(self, service_name: str) -> bool:
         """Return whether this service has yet to show that it works on the version.
 
         Its tasks have only exited with 0, and it is unknown whether that is normal for it.
@@ -388,7 +390,7 @@ class SecretVersion:
             return True
         return bool(self.quarantines(*FAILURE_CAUSES))
 
-    def _dates(self) -> frozenset[float]:
+    def _timer_start_times(self) -> frozenset[float]:
         texts = [
             self.identity.created,
             self.good,
@@ -410,7 +412,7 @@ class SecretVersion:
         """Return whether Vault created this version before another, regardless of numbers."""
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
 
-    def as_replaced_entry(self, new: Identity) -> ReplacedVersion:
+    def as_replaced_version(self, new: Identity) -> ReplacedVersion:
         """Return the record that the later version ``new`` takes this version out of use.
 
         It is stored in the label ``replaces`` of the later version.
@@ -436,12 +438,12 @@ class SecretVersion:
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
-    def is_undecided_for(self, service_id: str) -> bool:
+    def awaits_retry_for_verdict(self, service_id: str) -> bool:
         """Return whether a service failed both with and without the version, so a retry follows."""
         quarantine = self.quarantine_for(service_id)
-        return quarantine is not None and self.gets_more_tries_under(quarantine)
+        return quarantine is not None and self.is_retried_despite(quarantine)
 
-    def gets_more_tries_under(self, quarantine: Quarantine) -> bool:
+    def is_retried_despite(self, quarantine: Quarantine) -> bool:
         """Return whether the version would be rolled out again in spite of this quarantine.
 
         That is so if the service has also failed without the version. A generation is retried only
@@ -452,14 +454,14 @@ class SecretVersion:
         # If no service has baked on a generation, a retry would only delay issuing the next one.
         return self.leased is None or self.baked_anywhere
 
-    def tries_on(self, service_id: str) -> UndecidedTries | None:
+    def retry_record_for(self, service_id: str) -> UndecidedTries | None:
         """Return the record of the version's retries on a service; None if there is none."""
         quarantine = self.quarantine_for(service_id)
         return quarantine.tries if quarantine else None
 
     def has_a_try_left(self, service_id: str) -> bool:
         """Return whether the quarantined version is being, or will be, tried again on a service."""
-        if self.is_undecided_for(service_id):
+        if self.awaits_retry_for_verdict(service_id):
             return True
         quarantine = self.quarantine_for(service_id)
         if quarantine is None or quarantine.by != QuarantineCause.SUSPECT:
@@ -470,7 +472,7 @@ class SecretVersion:
         """Return whether the version's rollout to a service is open."""
         return self.open_record(service_id) is not None
 
-    def deploys_block_start_on(self, service_id: str) -> bool:
+    def do_deploys_keep_replacing_tasks(self, service_id: str) -> bool:
         """Return whether deploys keep replacing this rollout's tasks before any of them is up."""
         record = self.open_record(service_id)
         return record is not None and record.starts_in_vain
@@ -503,30 +505,30 @@ class SecretVersion:
 
     sent_at = service_updated_at  # released name
 
-    def untried_record(self, service_id: str) -> RollRecord | None:
+    def record_if_no_task_ran_and_not_good(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
 
         That happens to a job, and to a service that is scaled to 0. The result is None if the
         version is good, since other services have then proved it.
         """
-        return None if self.good else self.never_run_record(service_id)
+        return None if self.good else self.record_of_rollout_without_tasks(service_id)
 
-    untried = untried_record  # released name
+    untried = record_if_no_task_ran_and_not_good  # released name
 
     def is_untried_by(self, service_id: str) -> bool:
         """Return whether a job or a service scaled to 0 got the version, which is not good yet."""
-        return self.untried_record(service_id) is not None
+        return self.record_if_no_task_ran_and_not_good(service_id) is not None
 
-    def never_run_record(self, service_id: str) -> RollRecord | None:
+    def record_of_rollout_without_tasks(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
 
-        That happens to a job, and to a service that is scaled to 0. Unlike ``untried_record``, this
-        returns the record even if the version is good.
+        That happens to a job, and to a service that is scaled to 0. Unlike
+        ``record_if_no_task_ran_and_not_good``, this returns the record even if the version is good.
         """
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
 
-    never_run_by = never_run_record  # released name
+    never_run_by = record_of_rollout_without_tasks  # released name
 
     def came_without_rollout(self, service_id: str) -> bool:
         """Return whether no rollout has tested the version on a service that has it.
@@ -571,7 +573,7 @@ class SecretVersion:
 
     aside_for = quarantine_for  # released name
 
-    def block_for(self, service_id: str) -> BlockedRollout | None:
+    def blocked_rollout_to(self, service_id: str) -> BlockedRollout | None:
         """Return the record that the rollout to a service is blocked (``BlockedRollout``).
 
         Return None if it is not blocked, or is being retried.
@@ -579,16 +581,18 @@ class SecretVersion:
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
 
+    block_for = blocked_rollout_to  # released name
+
     def is_blocked_for(self, service_id: str) -> bool:
         """Return whether the rollout to a service is blocked and no retry is in progress."""
-        return self.block_for(service_id) is not None
+        return self.blocked_rollout_to(service_id) is not None
 
     def is_blocked_by_short_run(self, service_id: str) -> bool:
         """Return whether Swarm rolled a worker back only because it finished its run too soon.
 
         Swarm takes any exit within the update's ``monitor`` period for a failure.
         """
-        block = self.block_for(service_id)
+        block = self.blocked_rollout_to(service_id)
         return block is not None and block.short_run
 
     def failed_or_blocked_at(self, service_id: str) -> str | None:
@@ -600,7 +604,7 @@ class SecretVersion:
         quarantine = self.quarantine_for(service_id)
         if quarantine and quarantine.by in FAILURE_CAUSES:
             return quarantine.at
-        block = self.block_for(service_id)
+        block = self.blocked_rollout_to(service_id)
         return block.at if block else None
 
     def is_rolling_forward_to(self, service_id: str) -> bool:
@@ -613,9 +617,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return record if record and not record.done else None
 
-    def unproven_record(self, service_id: str) -> RollRecord | None:
+    def record_of_unproved_rollout(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if no task has proven the version yet."""
-        return self.open_record(service_id) or self.untried_record(service_id)
+        return self.open_record(service_id) or self.record_if_no_task_ran_and_not_good(service_id)
+
+    unproven_record = record_of_unproved_rollout  # released name
 
     def pending_request_for(self, service_id: str) -> OperatorRequest | None:
         """Return the operator's request on this version, if a service has yet to follow it.
@@ -664,7 +670,7 @@ class SecretVersion:
 
     without_gone = without_removed_services  # released name
 
-    def without_removed_parts(self, secret_ids: Collection[str]) -> SecretVersion:
+    def without_removed_files(self, secret_ids: Collection[str]) -> SecretVersion:
         """Return the version without the extra files whose Docker secret is not in ``secret_ids``.
 
         The first file is always kept. If a file is dropped, ``shape`` changes to list the remaining
@@ -677,7 +683,7 @@ class SecretVersion:
             self, parts=parts, shape=":".join(("files", "", *sorted((self.file, *parts))))
         )
 
-    with_parts_in = without_removed_parts  # released name
+    with_parts_in = without_removed_files  # released name
 
     @classmethod
     def read(cls, secret: DockerSecret) -> SecretVersion | None:
@@ -714,22 +720,22 @@ def quarantines_in(labels: Mapping[str, str]) -> dict[str, Quarantine]:
     }
 
 
-def _deletion(label: str, *, damaged: Deletion) -> Deletion:
+def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
     try:
         return Deletion(label)
     except ValueError:
         return damaged
 
 
-def _seals(labels: Mapping[str, str]) -> Mapping[str, str]:
+def _read_vault_outage_times(labels: Mapping[str, str]) -> Mapping[str, str]:
     return read_by_name(labels, SEALED, str) or _EMPTY_MAP
 
 
-def _deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
+def _read_stale_deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
     return read_by_name(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
 
 
-def _request_in(labels: Mapping[str, str], label: str) -> OperatorRequest | None:
+def _read_operator_request(labels: Mapping[str, str], label: str) -> OperatorRequest | None:
     return OperatorRequest.read(labels[label]) if label in labels else None
 
 
@@ -755,8 +761,8 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         else None,
         unused=labels.get(UNUSED, ""),
         retired=labels.get(RETIRED, ""),
-        deletion=_deletion(labels.get(DELETION, ""), damaged=Deletion.DELETED),
-        allowed=_deletion(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
+        deletion=_parse_deletion_state(labels.get(DELETION, ""), damaged=Deletion.DELETED),
+        allowed=_parse_deletion_state(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME_BYTES, ""),
         since=ContentOrigin.read(labels.get(CONTENT_ORIGIN, "")),
         replaces=read_replaced(labels.get(REPLACES, "")),
@@ -767,16 +773,16 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_by_name(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
-        sealed=_seals(marks),
-        deploys=_deploys(marks),
+        sealed=_read_vault_outage_times(marks),
+        deploys=_read_stale_deploys(marks),
         about=service_ids,
-        asked=_request_in(labels, OPERATOR_REQUEST),
+        asked=_read_operator_request(labels, OPERATOR_REQUEST),
         requested=RotationRequest.read(labels[REQUESTED]) if REQUESTED in labels else None,
-        rollback=_request_in(labels, ROLLBACK),
-        end_asked=_request_in(labels, REVOCATION_REQUESTED),
+        rollback=_read_operator_request(labels, ROLLBACK),
+        end_asked=_read_operator_request(labels, REVOCATION_REQUESTED),
         failed=labels.get(FAILED, ""),
         file=labels.get(FILE, ""),
-        parts=read_parts(labels) if FILE in labels else _EMPTY_MAP,
+        parts=read_extra_files(labels) if FILE in labels else _EMPTY_MAP,
         alike=frozenset(labels[SAME_BUT_FOR_NEWLINE].split(","))
         if SAME_BUT_FOR_NEWLINE in labels
         else _EMPTY_SET,

@@ -25,7 +25,7 @@ _PROTOBUF_OVERHEAD = 12
 """Upper bound of the bytes that protobuf adds to a label."""
 
 
-class StateFull(SwarmRefused):
+class StateConfigFull(SwarmRefused):
     """The state config has no room for a write."""
 
 
@@ -49,13 +49,15 @@ def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> di
     if any(key.startswith(_URGENT) for key in changed):
         # A pause, a resume and the evidence head are never refused: other labels make room. Nor is
         # the answer to a request in Vault, since the next request may be a pause.
-        return _reduced(wanted, MAX_BYTES, _space_saving_edits(wanted))
+        return _shrink_labels_to_fit(wanted, MAX_BYTES, _space_saving_edits(wanted))
     if all(key.startswith((REFUSED_WRITE, COPY)) for key in changed):
         # Store as many refusals and copies as fit. The bridge offers the rest again.
-        return _reduced(wanted, MAX_BYTES_FOR_REFUSALS, ((key, None) for key in reversed(changed)))
+        return _shrink_labels_to_fit(
+            wanted, MAX_BYTES_FOR_REFUSALS, ((key, None) for key in reversed(changed))
+        )
     limit = MAX_BYTES_FOR_REFUSALS if changed[0].startswith(REFUSED) else MAX_BYTES_FOR_REQUESTS
     if size > limit:
-        raise StateFull(
+        raise StateConfigFull(
             f"the state config would have {size:,} bytes, and the limit is {limit:,}",
             hint="let the bridge carry out pending requests, `resume` what need not stay paused, or"
             " name fewer secrets at once; `pause` still works",
@@ -63,7 +65,7 @@ def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> di
     return wanted
 
 
-def _reduced(
+def _shrink_labels_to_fit(
     labels: Mapping[str, str], limit: int, edits: Iterator[tuple[str, str | None]]
 ) -> dict[str, str]:
     """Apply edits to the labels until their size is within ``limit`` bytes.
@@ -74,10 +76,10 @@ def _reduced(
     for key, value in edits:
         if size <= limit:
             break
-        size -= _size(key, remaining.pop(key))
+        size -= _label_size(key, remaining.pop(key))
         if value is not None:
             remaining[key] = value
-            size += _size(key, value)
+            size += _label_size(key, value)
     return remaining
 
 
@@ -104,13 +106,14 @@ def _with_short_reason(value: str, limit: int) -> str:
     return min(value, json.dumps(raw), key=len)
 
 
-def _size(key: str, value: str) -> int:
+def _label_size(key: str, value: str) -> int:
     return len(f"{key}{value}".encode(errors="surrogatepass")) + _PROTOBUF_OVERHEAD
 
 
 def _total_size(labels: Mapping[str, str]) -> int:
-    return sum(_size(key, value) for key, value in labels.items())
+    return sum(_label_size(key, value) for key, value in labels.items())
 
 
 # Former names, which are released.
+StateFull = StateConfigFull
 within_limits = fit_labels_to_limit

@@ -20,7 +20,7 @@ READ = f"{PREFIX}read."
 
 
 @dataclass(frozen=True, slots=True)
-class FreshPaths:
+class VaultReadAnswer:
     """The metadata of KV paths, which was read from Vault after a command asked for it.
 
     Attributes:
@@ -48,7 +48,7 @@ class VaultRead:
 
     secrets: tuple[str, ...]
     at: str
-    answer: FreshPaths | None = None
+    answer: VaultReadAnswer | None = None
     read_from: str = field(default="", repr=False, compare=False)
 
     def write(self) -> str:
@@ -76,7 +76,7 @@ class VaultRead:
                 paths = raw["paths"].items()
                 documents = {read_source(path): _read_document(each) for path, each in paths}
                 is_unchanged = raw.get("unchanged") is True
-                answer = FreshPaths(documents, raw["error"], float(raw["began"]), is_unchanged)
+                answer = VaultReadAnswer(documents, raw["error"], float(raw["began"]), is_unchanged)
             secrets = tuple(map(str, raw["secrets"]))
             return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
         except PARSE_ERRORS:

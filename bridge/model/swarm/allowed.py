@@ -41,7 +41,7 @@ def secret_of(labels: Mapping[str, str], instance: str) -> str | None:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Allowance:
+class AllowedReferenceChanges:
     """The changes that the bridge may make to one service's references for one secret.
 
     Attributes:
@@ -64,11 +64,17 @@ class Allowance:
         """The present references that a version may replace."""
         names = {self.secret.name}
         # The files of a renamed secret are one version, and leave together.
-        names.update(filter(None, map(self._secret_of, filter(self._is_predecessor, self.present))))
+        names.update(
+            filter(
+                None, map(self._secret_of, filter(self._may_be_replaced_by_a_version, self.present))
+            )
+        )
         return [
             ref
             for ref in self.present
-            if self._secret_of(ref) in names or self._is_predecessor(ref) or self._was_removed(ref)
+            if self._secret_of(ref) in names
+            or self._may_be_replaced_by_a_version(ref)
+            or self._was_removed(ref)
         ]
 
     movable = property(lambda self: self.replaceable_references)  # released name
@@ -86,7 +92,7 @@ class Allowance:
             return True
         return (
             self._secret_of(reference) == self.secret.name
-            and _file(reference) in self._allowed_files
+            and _file_fields_of(reference) in self._allowed_files
         )
 
     def may_lose(self, reference: Reference, added: Collection[Reference]) -> bool:
@@ -95,26 +101,29 @@ class Allowance:
             return False
         if self.files or any(not record.done for record in self.records):
             return True
-        return any(_file(other) == _file(reference) for other in added)
+        return any(_file_fields_of(other) == _file_fields_of(reference) for other in added)
 
     @cached_property
     def _allowed_files(self) -> list[RawReference]:
         """The ``File`` values (target, owner, mode) with which the service may have the secret."""
-        present = [_file(reference) for reference in self.replaceable_references]
-        places = [*present, *map(_file, self.restorable_references)]
+        present = [_file_fields_of(reference) for reference in self.replaceable_references]
+        places = [*present, *map(_file_fields_of, self.restorable_references)]
         for fields in self.files:
             places += [edited_file(file, fields) for file in present]
             places += [new_file(fields, name) for name in self.secret.names.values()]
         return places
 
-    def _is_predecessor(self, reference: Reference) -> bool:
+    def _may_be_replaced_by_a_version(self, reference: Reference) -> bool:
         """Return whether a version of the secret may replace the Docker secret in this reference.
 
         The configuration or a granted label must give the service the secret. The Docker secret
         must then have a name that the configuration accepts as a hand-made version, or be one of
         this instance's at a configured target, as after a rename.
         """
-        if not self.files or self._labels(reference).get(INSTANCE, self.instance) != self.instance:
+        if (
+            not self.files
+            or self._docker_secret_labels(reference).get(INSTANCE, self.instance) != self.instance
+        ):
             return False
         match = match_name(self.secret, reference.secret_name)
         if match and match.is_replaceable:
@@ -135,15 +144,17 @@ class Allowance:
         return any(is_version_name(name, reference.secret_name) for name in names)
 
     def _secret_of(self, reference: Reference) -> str | None:
-        return secret_of(self._labels(reference), self.instance)
+        return secret_of(self._docker_secret_labels(reference), self.instance)
 
-    def _labels(self, reference: Reference) -> Mapping[str, str]:
+    def _docker_secret_labels(self, reference: Reference) -> Mapping[str, str]:
         docker_secret = self.docker_secrets.get(reference.secret_id)
         return docker_secret.labels if docker_secret else {}
 
 
 def forbidden_change(
-    before: Sequence[Reference], after: Sequence[Reference], allowances: Collection[Allowance]
+    before: Sequence[Reference],
+    after: Sequence[Reference],
+    allowances: Collection[AllowedReferenceChanges],
 ) -> str | None:
     """Describe the first change of a service's secret references that is not allowed, if any.
 
@@ -157,13 +168,15 @@ def forbidden_change(
     for reference in before:
         if reference not in after and not any(a.may_lose(reference, added) for a in allowances):
             return f"it may not lose {reference.secret_name} as {reference.file_name}"
-    if not _others_keep_their_order(before, after, allowances):
+    if not _unrelated_references_keep_order(before, after, allowances):
         return "its other secrets must keep their order"
     return None
 
 
-def _others_keep_their_order(
-    before: Sequence[Reference], after: Sequence[Reference], allowances: Collection[Allowance]
+def _unrelated_references_keep_order(
+    before: Sequence[Reference],
+    after: Sequence[Reference],
+    allowances: Collection[AllowedReferenceChanges],
 ) -> bool:
     movable = {
         reference for allowance in allowances for reference in allowance.replaceable_references
@@ -172,6 +185,10 @@ def _others_keep_their_order(
     return others == [reference for reference in after if reference in others]
 
 
-def _file(reference: Reference) -> RawReference:
+def _file_fields_of(reference: Reference) -> RawReference:
     file: RawReference = reference.write()["File"]
     return file
+
+
+# Former names, which are released.
+Allowance = AllowedReferenceChanges

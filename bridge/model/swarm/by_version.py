@@ -28,7 +28,7 @@ from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
 
 _LABELS_THAT_NEED_MAPPING = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
@@ -43,7 +43,7 @@ def with_version_ids(view: SwarmView) -> SwarmView:
     if all(secret.labels.keys().isdisjoint(_LABELS_THAT_NEED_MAPPING) for secret in view.secrets):
         return view
     resolver = _VersionResolver(view)
-    standing_in = frozenset(resolver.substitute_ids())
+    standing_in = frozenset(resolver.ids_kept_instead_of_newer_version())
     return replace(
         view,
         services=tuple(map(resolver.service, view.services)),
@@ -73,22 +73,24 @@ def _referenced_docker_ids(view: SwarmView) -> frozenset[str]:
     named = set(view.used_ids)
     for service in view.services:
         named.update(service.previous or ())
-    named.update(reference["SecretID"] for reference in _baselines(view))
+    named.update(reference["SecretID"] for reference in _restorable_references(view))
     return frozenset(named)
 
 
-def _baselines(view: SwarmView) -> Iterator[Mapping[str, Any]]:
+def _restorable_references(view: SwarmView) -> Iterator[Mapping[str, Any]]:
     """Yield the secret references in rollout records that a rollback may still restore.
 
     A finished rollout is not rolled back once its version, or a newer one, is good.
     """
     for version in view.versions:
         for record in version.records.values():
-            if not record.done or (record.before and not _has_same_or_newer_good(version, view)):
+            if not record.done or (
+                record.before and not _is_this_or_newer_version_good(version, view)
+            ):
                 yield from record.before
 
 
-def _has_same_or_newer_good(version: SecretVersion, view: SwarmView) -> bool:
+def _is_this_or_newer_version_good(version: SecretVersion, view: SwarmView) -> bool:
     own = view.versions_of(version.instance, version.secret)
     return any(other.is_rollout_complete and version.order <= other.order for other in own)
 
@@ -103,7 +105,7 @@ class _VersionResolver:
         }
         self._file_of: dict[str, str] = {}
         self._original: dict[str, str] = {}
-        for alias_id, version, file in _aliases(view):
+        for alias_id, version, file in _aliases_with_version_and_file(view):
             self._version_by_docker_id[alias_id] = version
             self._file_of[alias_id] = file
             if file in version.files:
@@ -111,24 +113,31 @@ class _VersionResolver:
         self._secret_of = {
             id_: (v.instance, v.secret) for id_, v in self._version_by_docker_id.items()
         }
-        for stray in view.orphaned_parts:
+        for stray in view.files_without_a_version:
             self._secret_of[stray.id] = stray.labels.get(INSTANCE, ""), stray.labels[SECRET]
         self._cache: dict[tuple[str, frozenset[str]], dict[str, str]] = {}
 
     def service(self, service: Service) -> Service:
-        versions, previous = self._versions(service.id, service.secret_ids), service.previous
-        references = tuple(self._reference(ref, versions) for ref in service.references)
+        versions, previous = (
+            self._version_ids_by_docker_id(service.id, service.secret_ids),
+            service.previous,
+        )
+        references = tuple(
+            self._reference_with_version_id(ref, versions) for ref in service.references
+        )
         if previous:
             # A manual rollback rejects the version that was rolled out, and any that was skipped.
             own = self.versions_of(previous) | (previous & self._view.alias_by_id.keys())
-            previous = frozenset((*self._versions(service.id, previous).values(), *own))
+            previous = frozenset(
+                (*self._version_ids_by_docker_id(service.id, previous).values(), *own)
+            )
         as_named = tuple(service.previous_docker_ids)  # a set takes more memory
         return replace(
             service, references=references, previous=previous, previous_as_named=as_named
         )
 
     def task(self, task: Task) -> Task:
-        ids = frozenset(self._versions(task.service_id, task.secret_ids).values())
+        ids = frozenset(self._version_ids_by_docker_id(task.service_id, task.secret_ids).values())
         return task if ids == task.secret_ids else replace(task, secret_ids=ids)
 
     def versions_of(self, file_ids: Iterable[str]) -> frozenset[str]:
@@ -138,25 +147,25 @@ class _VersionResolver:
             if file_id in self._version_by_docker_id
         )
 
-    def substitute_ids(self) -> Iterator[str]:
+    def ids_kept_instead_of_newer_version(self) -> Iterator[str]:
         view = self._view
         uses = {(service.id, service.secret_ids) for service in view.services}
         uses |= {(task.service_id, task.secret_ids) for task in view.tasks if task.unfinished}
-        pairs = [pair for use in uses for pair in self._versions(*use).items()]
+        pairs = [pair for use in uses for pair in self._version_ids_by_docker_id(*use).items()]
         pairs += [
             (ref["SecretID"], ref[VERSION_ID_KEY])
-            for ref in _baselines(view)
+            for ref in _restorable_references(view)
             if VERSION_ID_KEY in ref
         ]
         for docker_id, version_id in pairs:
-            if self._own_id(docker_id) != version_id:
+            if self._id_of_owning_version(docker_id) != version_id:
                 yield self._original.get(docker_id, docker_id)
 
-    def _own_id(self, docker_id: str) -> str:
+    def _id_of_owning_version(self, docker_id: str) -> str:
         version = self._version_by_docker_id.get(docker_id)
         return version.id if version else docker_id
 
-    def _reference(self, ref: Reference, versions: Mapping[str, str]) -> Reference:
+    def _reference_with_version_id(self, ref: Reference, versions: Mapping[str, str]) -> Reference:
         secret, version_id = self._view.secret_by_id.get(ref.secret_id), versions[ref.secret_id]
         docker_id = "" if version_id == ref.secret_id else ref.secret_id
         labels = secret.labels if secret else {}
@@ -164,20 +173,21 @@ class _VersionResolver:
         file = self._file_of.get(ref.secret_id, file)
         return replace(ref, secret_id=version_id, docker_id=docker_id, file=file)
 
-    def _versions(self, service_id: str, held: frozenset[str]) -> Mapping[str, str]:
+    def _version_ids_by_docker_id(self, service_id: str, held: frozenset[str]) -> Mapping[str, str]:
         """Map each Docker secret id of a spec or task to its version id, or else to itself."""
         if (service_id, held) not in self._cache:
             version_ids = self._cache[service_id, held] = {
                 docker_id: docker_id for docker_id in held
             }
-            by_secret = grouped(
+            by_secret = group_by_key(
                 (self._secret_of[docker_id], docker_id)
                 for docker_id in held & self._secret_of.keys()
             )
             for secret, ids in by_secret.items():
                 newest = self._newest_equivalent_version(service_id, secret, ids)
                 version_ids |= {
-                    docker_id: newest.id if newest else self._own_id(docker_id) for docker_id in ids
+                    docker_id: newest.id if newest else self._id_of_owning_version(docker_id)
+                    for docker_id in ids
                 }
         return self._cache[service_id, held]
 
@@ -204,7 +214,7 @@ class _VersionResolver:
         return max(later, key=lambda version: version.created, default=None)
 
 
-def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
+def _aliases_with_version_and_file(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
     """Yield the id, version and file of each alias, even of removed ones that tasks may have."""
     # Several versions with equal bytes may list one alias. The newest is yielded last, and wins.
     for version in sorted(view.versions, key=lambda version: version.created):
@@ -218,7 +228,7 @@ def _aliases(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
 
 def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
     """Return whether a service is known to work on a version, so that no verdict is pending."""
-    doubt = version.unproven_record(service_id) or version.quarantine_for(service_id)
+    doubt = version.record_of_unproved_rollout(service_id) or version.quarantine_for(service_id)
     return not doubt and bool(version.is_rollout_complete or version.has_baked(service_id))
 
 

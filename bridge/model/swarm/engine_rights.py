@@ -34,7 +34,7 @@ _PARTS = {"id": "[a-z0-9]{25}", "image": r"(?!.*\.\.)(%(2F|3A|40)|[A-Za-z0-9._-]
 
 
 @dataclass(frozen=True, slots=True)
-class EngineRight:
+class PermittedEngineCall:
     """One permitted call of the Engine API.
 
     Attributes:
@@ -95,67 +95,80 @@ def event_filters() -> str:
     return json.dumps({"type": ["service", "secret", "node", "config"]})
 
 
-def _filters(text: str) -> str:
+def _regex_for_filters(text: str) -> str:
     """Return a regular expression for a Docker API query string with exactly these filters."""
     escaped = re.sub(r"([+.])", r"\\\1", quote_plus(text))
     return f"filters={escaped}"
 
 
 _NAME = "NAME"
-_OWN_CONFIGS = _filters(config_filters(f"{PREFIX}{_NAME}")).replace(_NAME, "[a-zA-Z0-9_.-]+")
+_OWN_CONFIGS = _regex_for_filters(config_filters(f"{PREFIX}{_NAME}")).replace(
+    _NAME, "[a-zA-Z0-9_.-]+"
+)
 _INDEX = "version=[0-9]+"
 _ID = "z" * 25
 
 
-def _by_ids(key: str) -> str:
+def _regex_for_id_filters(key: str) -> str:
     """Return a regular expression for a Docker API query string that filters by a list of ids."""
     one_id = "%22" + _PARTS["id"] + "%22"
     id_list = rf"{one_id}(%2C\+{one_id})*"
-    return _filters(id_filters(key, [_ID])).replace(f"%22{_ID}%22", id_list)
+    return _regex_for_filters(id_filters(key, [_ID])).replace(f"%22{_ID}%22", id_list)
 
 
-VERSION = EngineRight("GET", "/version", "find out the engine's API version")
-SERVICES = EngineRight(
-    "GET", "/services", "see which services use which version", f"({_by_ids('id')}&)?status=true"
+VERSION = PermittedEngineCall("GET", "/version", "find out the engine's API version")
+SERVICES = PermittedEngineCall(
+    "GET",
+    "/services",
+    "see which services use which version",
+    f"({_regex_for_id_filters('id')}&)?status=true",
 )
-SERVICE = EngineRight("GET", "/services/{id}", "read a service's spec before updating it")
-UPDATE_SERVICE = EngineRight(
+SERVICE = PermittedEngineCall("GET", "/services/{id}", "read a service's spec before updating it")
+UPDATE_SERVICE = PermittedEngineCall(
     "POST", "/services/{id}/update", "roll a service to another version", _INDEX
 )
-TASKS = EngineRight(
+TASKS = PermittedEngineCall(
     "GET",
     "/tasks",
     "see which tasks are running, and on which version",
-    f"({_by_ids('service')})?",
+    f"({_regex_for_id_filters('service')})?",
 )
-NODES = EngineRight("GET", "/nodes", "see which nodes are down")
-SECRETS = EngineRight("GET", "/secrets", "list the versions; Docker never returns their values")
-SECRET = EngineRight("GET", "/secrets/{id}", "read a secret's labels before updating them")
-CREATE_SECRET = EngineRight("POST", "/secrets/create", "create the Docker secret for a new version")
-LABEL_SECRET = EngineRight(
+NODES = PermittedEngineCall("GET", "/nodes", "see which nodes are down")
+SECRETS = PermittedEngineCall(
+    "GET", "/secrets", "list the versions; Docker never returns their values"
+)
+SECRET = PermittedEngineCall("GET", "/secrets/{id}", "read a secret's labels before updating them")
+CREATE_SECRET = PermittedEngineCall(
+    "POST", "/secrets/create", "create the Docker secret for a new version"
+)
+LABEL_SECRET = PermittedEngineCall(
     "POST", "/secrets/{id}/update", "write labels, and compare a secret's content", _INDEX
 )
-REMOVE_SECRET = EngineRight("DELETE", "/secrets/{id}", "remove a version that is no longer needed")
-CONFIGS = EngineRight(
+REMOVE_SECRET = PermittedEngineCall(
+    "DELETE", "/secrets/{id}", "remove a version that is no longer needed"
+)
+CONFIGS = PermittedEngineCall(
     "GET", "/configs", "read the bridge's state config and leader lease", _OWN_CONFIGS
 )
-CREATE_CONFIG = EngineRight(
+CREATE_CONFIG = PermittedEngineCall(
     "POST", "/configs/create", "create the state config and the leader lease"
 )
-LABEL_CONFIG = EngineRight(
+LABEL_CONFIG = PermittedEngineCall(
     "POST", "/configs/{id}/update", "renew the leader lease, and store the bridge's state", _INDEX
 )
-EVENTS = EngineRight(
-    "GET", "/events", "notice changes in the swarm at once", _filters(event_filters())
+EVENTS = PermittedEngineCall(
+    "GET", "/events", "notice changes in the swarm at once", _regex_for_filters(event_filters())
 )
-INFO = EngineRight("GET", "/info", "let `check` see that the engine is a manager", optional=True)
-SWARM = EngineRight(
+INFO = PermittedEngineCall(
+    "GET", "/info", "let `check` see that the engine is a manager", optional=True
+)
+SWARM = PermittedEngineCall(
     "GET",
     "/swarm",
     "let `check` see whether autolock is on; the response includes the swarm's join tokens",
     optional=True,
 )
-IMAGE = EngineRight(
+IMAGE = PermittedEngineCall(
     "GET", "/images/{image}/json", "let `check` see the health checks of images", optional=True
 )
 
@@ -169,4 +182,4 @@ RIGHTS = (
 
 
 # Former names, which are released.
-Right = EngineRight
+Right = PermittedEngineCall

@@ -81,9 +81,9 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
     summaries = [
         [
             node.get("ID"),
-            _part(node, "Status").get("State"),
+            _nested_object(node, "Status").get("State"),
             node.get("Spec"),
-            {k: v for k, v in _part(node, "Description").items() if k != "TLSInfo"},
+            {k: v for k, v in _nested_object(node, "Description").items() if k != "TLSInfo"},
         ]
         for node in nodes
         if isinstance(node, dict)
@@ -91,7 +91,7 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
     return _digest(sorted(summaries, key=lambda node: str(node[0])))
 
 
-def _part(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+def _nested_object(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     """Return a nested object of a node; an empty dict if the value is missing or no map."""
     part = node.get(key)
     return part if isinstance(part, dict) else {}

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bridge.model.swarm.service import Service, ServiceMode, Task
-from bridge.model.swarm.slots import slots_with
+from bridge.model.swarm.slots import slots_containing_tasks
 
 _WANTED_STATES = frozenset(("ready", "running"))
 
@@ -23,7 +23,7 @@ def with_finish_times_corrected(tasks: Sequence[Task]) -> list[Task]:
         return list(tasks)
 
     dated = {}
-    for slot in slots_with(finished, tasks):
+    for slot in slots_containing_tasks(finished, tasks):
         for position, task in enumerate(slot[:-1]):
             if not _exited_or_failed(task):
                 continue
@@ -40,7 +40,7 @@ def _exited_or_failed(task: Task) -> bool:
     return task.should_stop and (task.failed or task.exited_with_0)
 
 
-def with_completed_marked(
+def with_completed_services_marked(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
     """Return the services, with ``completed`` set on those that have finished like a job.
@@ -75,7 +75,7 @@ def _have_completed(latest: Iterable[Task]) -> bool:
     return {task.state for task in counted} == {"complete"}
 
 
-def with_nodes_counted(
+def with_global_task_counts(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
     """Return the services, with each global service's desired tasks recounted from its tasks.
@@ -91,7 +91,7 @@ def with_nodes_counted(
     count = Counter(
         service_id
         for (service_id, _), task in latest.items()
-        if _should_run(task, global_services[service_id])
+        if _should_node_run_a_task(task, global_services[service_id])
     )
     return [
         replace(s, desired_tasks=count[s.id]) if s and s.id in global_services else s
@@ -99,7 +99,7 @@ def with_nodes_counted(
     ]
 
 
-def _should_run(latest: Task, service: Service) -> bool:
+def _should_node_run_a_task(latest: Task, service: Service) -> bool:
     """Return whether a node should run a task of a global service, judging by its latest task."""
     # A server that the engine stops as unhealthy may exit with 0, and stay down (`on-failure`).
     was_stopped = latest.exited_with_0 and service.unhealthy_after > 0 and not service.runs_once

@@ -103,17 +103,17 @@ class LinkedObjects:
     @property
     def secrets(self) -> set[str]:
         """The names of the linked secrets, whether or not they are in the configuration."""
-        return _names(_SECRET, self.keys | self.shared)
+        return _names_in_keys(_SECRET, self.keys | self.shared)
 
     @property
     def shared_secrets(self) -> set[str]:
         """The names of the secrets whose other services were left out of this group."""
-        return _names(_SECRET, self.shared)
+        return _names_in_keys(_SECRET, self.shared)
 
     @property
     def services(self) -> set[str]:
         """The names of the linked services, whether or not they exist."""
-        return _names(_SERVICE, self.keys)
+        return _names_in_keys(_SERVICE, self.keys)
 
     def view_of(self, swarm: SwarmView) -> SwarmView:
         """Return a view of the swarm with only these linked services, tasks and Docker secrets."""
@@ -131,11 +131,11 @@ class LinkedObjects:
         )
 
 
-def _names(kind: str, keys: Iterable[Key]) -> set[str]:
+def _names_in_keys(kind: str, keys: Iterable[Key]) -> set[str]:
     return {key[1] for key in keys if isinstance(key, tuple) and key[0] == kind}
 
 
-class _Node(NamedTuple):
+class _GraphNode(NamedTuple):
     """One object in the graph of links: a service, Docker secret or configured secret.
 
     Attributes:
@@ -165,8 +165,8 @@ class LinkIndex:
         self._swarm = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
         self._configured: tuple[DesiredSecret, ...] = ()
         self._patterns: frozenset[str] = frozenset()
-        self._nodes: dict[Key, _Node] = {}
-        self._holders: dict[Key, list[_Node]] = {}
+        self._nodes: dict[Key, _GraphNode] = {}
+        self._holders: dict[Key, list[_GraphNode]] = {}
 
     def index_swarm(self, swarm: SwarmView) -> set[Key]:
         """Index a view; return the keys of the objects that changed since the previous view."""
@@ -176,7 +176,7 @@ class LinkIndex:
             for secret_id in changed_keys(before.secret_by_id, swarm.secret_by_id):
                 secret = swarm.secret_by_id.get(secret_id)
                 node = _docker_secret_node(secret, self._patterns) if secret else None
-                changed |= self._put(secret_id, node)
+                changed |= self._replace_node(secret_id, node)
 
         service_ids: set[str] = set()
         if swarm.services != before.services:
@@ -187,7 +187,7 @@ class LinkIndex:
             service = swarm.service_by_id.get(service_id)
             tasks = swarm.tasks_by_service.get(service_id, ())
             node = _service_node(service_id, service, tasks) if service or tasks else None
-            changed |= self._put(service_id, node)
+            changed |= self._replace_node(service_id, node)
         self._swarm = swarm
         return changed
 
@@ -200,7 +200,9 @@ class LinkIndex:
             present = {secret_key(secret.name): secret for secret in secrets}
             for key in changed_keys(former, present):
                 secret = present.get(key)
-                changed |= self._put(key, _configured_node(secret) if secret else None)
+                changed |= self._replace_node(
+                    key, _configured_secret_node(secret) if secret else None
+                )
             changed |= self._reindex_patterns(secrets)
         return changed
 
@@ -213,7 +215,7 @@ class LinkIndex:
         changed: set[Key] = set()
         for secret in self._swarm.secrets if differing else ():
             if any(fnmatchcase(secret.name, pattern) for pattern in differing):
-                changed |= self._put(secret.id, _docker_secret_node(secret, patterns))
+                changed |= self._replace_node(secret.id, _docker_secret_node(secret, patterns))
         return changed
 
     def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> LinkedObjects:
@@ -249,13 +251,15 @@ class LinkIndex:
             for secret in of_services:
                 if secret in followed or secret in shared:
                     continue
-                if unfollowed := self._shared_keys(secret, at_rest, linking):
+                if unfollowed := self._keys_if_services_can_be_left_out(secret, at_rest, linking):
                     shared |= unfollowed
                 else:
                     pending.append(secret)
         return LinkedObjects(frozenset(followed), frozenset(shared - followed))
 
-    def _shared_keys(self, secret: Key, at_rest: AtRest | None, linking: set[Key]) -> set[Key]:
+    def _keys_if_services_can_be_left_out(
+        self, secret: Key, at_rest: AtRest | None, linking: set[Key]
+    ) -> set[Key]:
         """Return a secret's keys if its other services can be left out of a group; else no keys.
 
         They can if no bridge manages the secret, or any object that shares a key with it. They also
@@ -272,7 +276,7 @@ class LinkIndex:
         if at_rest is None or secret in linking:
             return set()
         keys, users = self._keys_linked_without_services(secret)
-        names = _names(_SECRET, keys)
+        names = _names_in_keys(_SECRET, keys)
         if users >= MANY_SERVICES and names and all(map(at_rest, names)):
             return keys
         linking |= keys
@@ -313,7 +317,7 @@ class LinkIndex:
         keys = node.keys if node else (secret_id,)
         return any(holder.is_managed for key in keys for holder in self._holders.get(key, ()))
 
-    def _put(self, own_key: Key, node: _Node | None) -> set[Key]:
+    def _replace_node(self, own_key: Key, node: _GraphNode | None) -> set[Key]:
         """Replace an object in the graph of links, or remove it if ``node`` is None.
 
         Return the keys from which all objects that the change may affect can be found.
@@ -335,14 +339,14 @@ class LinkIndex:
         return changed
 
 
-def _dropped_secret_ids(former: _Node, node: _Node | None) -> set[str]:
+def _dropped_secret_ids(former: _GraphNode, node: _GraphNode | None) -> set[str]:
     """Return the ids of the Docker secrets that a service no longer mounts, or no longer needs."""
     if node is None:
         return set(former.mounts)
     return set(former.mounts).difference(node.mounts) | set(former.needs).difference(node.needs)
 
 
-def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _Node:
+def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _GraphNode:
     """Return the graph node of a service, or of the tasks that a removed service has left."""
     keys: list[Key] = [service_id, *(task.id for task in tasks if task.lost)]
     needs = set[str]().union(*(task.secret_ids for task in tasks if task.unfinished))
@@ -350,10 +354,10 @@ def _service_node(service_id: str, service: Service | None, tasks: Collection[Ta
         keys.append(service_key(service.name))
         needs.update(service.secret_ids, service.docker_ids, service.previous or ())
     mounts = needs.union(*(task.secret_ids for task in tasks))
-    return _Node(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
+    return _GraphNode(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
 
 
-def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _Node:
+def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _GraphNode:
     keys: list[Key] = [secret.id, docker_name_key(secret.name)]
     keys += ((_PATTERN, pattern) for pattern in patterns if fnmatchcase(secret.name, pattern))
     if SECRET in secret.labels:
@@ -365,7 +369,7 @@ def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _Node:
         keys += _version_keys(version)
         services = tuple(filter(None, version.about))
     is_managed = any(label.startswith(PREFIX) for label in secret.labels)
-    return _Node(tuple(dict.fromkeys(keys)), is_managed=is_managed, services=services)
+    return _GraphNode(tuple(dict.fromkeys(keys)), is_managed=is_managed, services=services)
 
 
 def _version_keys(version: SecretVersion) -> Iterator[Key]:
@@ -393,10 +397,10 @@ def _keys_of_name(name: str) -> tuple[Key, Key]:
     return docker_name_key(name), docker_name_key(f"{name}_v1")
 
 
-def _configured_node(secret: DesiredSecret) -> _Node:
+def _configured_secret_node(secret: DesiredSecret) -> _GraphNode:
     keys: list[Key] = [secret_key(secret.name), secret.source]
     for name in (secret.name, *secret.hand_made_base_names):
         keys += _keys_of_name(name)
     keys += ((_PATTERN, pattern) for pattern in wildcard_adopt_names(secret))
     services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)
-    return _Node(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))
+    return _GraphNode(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))

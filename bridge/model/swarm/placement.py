@@ -54,16 +54,18 @@ def why_unschedulable(
     if service.runs_to_completion and not live:
         return None  # it has finished, and needs no node
     unplaced = all(task.state in ("new", "pending") for task in live)
-    if why := _reason_from_nodes(service, nodes):
+    if why := _why_no_node_accepts_task(service, nodes):
         return Unschedulable(why=why, unplaced=unplaced)
-    if unplaced and (refusal := _reason_from_scheduler(service, live, nodes)):
+    if unplaced and (refusal := _unschedulable_per_scheduler(service, live, nodes)):
         return refusal
     if service.kind == ServiceMode.GLOBAL:
-        return _on_paused_nodes(live, nodes)
+        return _unschedulable_for_paused_nodes(live, nodes)
     return None
 
 
-def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> Unschedulable | None:
+def _unschedulable_for_paused_nodes(
+    tasks: Sequence[Task], nodes: Sequence[Node]
+) -> Unschedulable | None:
     """Return why a global service with tasks on paused nodes cannot be fully updated; else None.
 
     Swarm's update skips those nodes, so a rollout would leave two versions running.
@@ -73,7 +75,7 @@ def _on_paused_nodes(tasks: Sequence[Task], nodes: Sequence[Node]) -> Unschedula
     return Unschedulable(why=_unavailable_message(paused), partly=True) if paused else None
 
 
-def _reason_from_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
+def _why_no_node_accepts_task(service: Service, nodes: Sequence[Node]) -> str | None:
     constraints = service.constraints or ()  # hidden ones could only exclude further nodes
     if not nodes or any(node.may_accept_task(constraints) for node in nodes):
         return None
@@ -82,7 +84,7 @@ def _reason_from_nodes(service: Service, nodes: Sequence[Node]) -> str | None:
     return f"{UNSATISFIED} on any node: {', '.join(constraints)}"
 
 
-def _reason_from_scheduler(
+def _unschedulable_per_scheduler(
     service: Service, waiting: Sequence[Task], nodes: Sequence[Node]
 ) -> Unschedulable | None:
     """Return the error of Swarm's scheduler for a waiting task of the present spec.
@@ -92,14 +94,16 @@ def _reason_from_scheduler(
     """
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
     latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
-    if latest is None or _is_refuted(latest.error, service, nodes):
+    if latest is None or _is_scheduler_error_refuted(latest.error, service, nodes):
         return None
     return Unschedulable(
-        why=latest.error, unplaced=True, is_outdated=_is_abandoned(latest, service)
+        why=latest.error,
+        unplaced=True,
+        is_outdated=_has_scheduler_stopped_retrying(latest, service),
     )
 
 
-def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
+def _is_scheduler_error_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
     """Return whether the scheduler's error is outdated, since a node is known to accept the task.
 
     Only errors about availability and constraints can be checked.
@@ -112,7 +116,7 @@ def _is_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
     return any(node.surely_accepts_task(service.constraints) for node in nodes)
 
 
-def _is_abandoned(task: Task, service: Service) -> bool:
+def _has_scheduler_stopped_retrying(task: Task, service: Service) -> bool:
     """Return whether Swarm's scheduler has stopped retrying a waiting task.
 
     The scheduler stops once the service is written again, even by a deploy that changes nothing.
@@ -125,7 +129,9 @@ def _is_abandoned(task: Task, service: Service) -> bool:
     return 0 < task.created < spec_written
 
 
-def skipped_nodes(service: Service, tasks: Sequence[Task], wanted: frozenset[str]) -> set[str]:
+def paused_nodes_skipped_by_update(
+    service: Service, tasks: Sequence[Task], wanted: frozenset[str]
+) -> set[str]:
     """Return the ids of the paused nodes on which a global service's task lacks a wanted secret.
 
     No update replaces such a task. Swarm does so once its node is active again.

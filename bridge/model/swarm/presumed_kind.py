@@ -36,7 +36,7 @@ def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
 
 
 def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     if record is None or record.done or record.back or record.untried or record.unhealthy:
         return False
     return not any(task.failed for task in swarm.tasks_by_service.get(service.id, ()))
@@ -60,7 +60,7 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
 
     history = TaskHistory.of(service, tasks)
     exited_at = max((_last_repeated_exit_at(slot, service) for slot in history.slots), default=0.0)
-    if not (was_unknown or (exited_at and _is_on_former_version(service, swarm, is_leaving))):
+    if not (was_unknown or (exited_at and _are_exits_normal_behaviour(service, swarm, is_leaving))):
         return 0.0
 
     running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
@@ -92,7 +92,7 @@ def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
     return exited_at
 
 
-def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
+def _are_exits_normal_behaviour(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
     """Return whether exits with 0 on a service's present secrets can be taken as normal for it.
 
     They cannot if a new, wrong value may cause them. That is so if a version in the spec is
@@ -102,7 +102,7 @@ def _is_on_former_version(service: Service, swarm: SwarmView, is_leaving: bool) 
     for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
             return False
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     was_rolled_as_a_server = record is not None and not record.run
     return is_leaving or not was_rolled_as_a_server
 
@@ -112,14 +112,14 @@ def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
 
     The task history is not enough, since deploys and scaling erase it.
     """
-    record = swarm.latest_record(service)
+    record = swarm.latest_rollout_record(service)
     if record and record.run and not record.is_closed:
         return True  # it was of unknown kind when this rollout began
     in_spec = filter(None, map(swarm.version_by_id.get, service.secret_ids))
-    return any(owes_a_proof(service, version, swarm) for version in in_spec)
+    return any(has_yet_to_confirm_version(service, version, swarm) for version in in_spec)
 
 
-def owes_a_proof(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
+def has_yet_to_confirm_version(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a service of unknown kind has yet to show that it works on a version.
 
     That is so if the version's label ``unconfirmed`` names the service. An earlier version's label
@@ -128,7 +128,7 @@ def owes_a_proof(service: Service, version: SecretVersion, swarm: SwarmView) -> 
     """
     versions = swarm.versions_of(version.instance, version.secret)
     for older in (each for each in versions if each.order <= version.order):
-        if older.is_unconfirmed_by(service.name):
+        if older.awaits_confirmation_from(service.name):
             return True
         own = older.records.get(service.id)
         if older.is_rollout_complete or (own and own.is_closed and not own.skipped):

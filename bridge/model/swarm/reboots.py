@@ -24,7 +24,7 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 from bridge.model.swarm.service import Task
-from bridge.model.swarm.slots import slots_with
+from bridge.model.swarm.slots import slots_containing_tasks
 
 _LOST_CODE = 255
 _LOST_CONTAINER = f"task: non-zero exit ({_LOST_CODE})"
@@ -50,7 +50,7 @@ def may_be_lost_in_reboot(task: Task) -> bool:
     return task.error == _LOST_CONTAINER
 
 
-def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
+def task_ids_lost_in_reboot(tasks: Sequence[Task]) -> frozenset[str]:
     """Return the ids of the tasks that ended because their machine lost power or crashed.
 
     Args:
@@ -59,7 +59,7 @@ def rebooted_ids(tasks: Sequence[Task]) -> frozenset[str]:
     candidates = [task for task in tasks if may_be_lost_in_reboot(task)]
     if not candidates:
         return frozenset()
-    slots = slots_with(candidates, tasks)
+    slots = slots_containing_tasks(candidates, tasks)
     successors = {task.id: after for slot in slots for task, after in pairwise(slot)}
     by_node: defaultdict[str, list[Task]] = defaultdict(list)
     for task in tasks:
@@ -89,12 +89,13 @@ def _was_lost_in_reboot(
     if any(other.running and other.seen < task.seen - _LOSS_NOTICED_WITHIN for other in neighbours):
         return False
     return any(
-        _shows_reconnect(other, task, ended_at) or _was_lost_together(other, task)
+        _shows_that_node_reconnected(other, task, ended_at)
+        or _exited_with_255_at_same_time(other, task)
         for other in neighbours
     )
 
 
-def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
+def _shows_that_node_reconnected(other: Task, task: Task, ended_at: float) -> bool:
     """Return whether ``other`` shows that the node reconnected when ``task`` ended.
 
     A node that connects reports all its tasks, and the swarm leader rewrites them. So the sign is
@@ -107,7 +108,7 @@ def _shows_reconnect(other: Task, task: Task, ended_at: float) -> bool:
     return was_rewritten and abs(other.written - ended_at) < _REPORTED_WITHIN
 
 
-def _was_lost_together(other: Task, task: Task) -> bool:
+def _exited_with_255_at_same_time(other: Task, task: Task) -> bool:
     """Return whether ``other`` ended with exit code 255 at the same time as ``task``.
 
     ``other`` counts only if it had different secrets and had been up for a minute, so that the two

@@ -62,12 +62,12 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
 
     recovered_at = now
     has_failures = False
-    for latest, outcomes in _slots_reached(history, own_ids):
+    for latest, outcomes in _latest_task_and_outcomes_per_slot(history, own_ids):
         has_failed = bool(outcomes) and outcomes[-1] in FAILURE_OUTCOMES
         # With a short task history, or with exit code 0, only the pause shows a failure.
         if has_failed or service.update in PAUSED:
             has_failures |= has_failed
-            recovered_at = max(recovered_at, _stayed_up_at(latest, outcomes, history))
+            recovered_at = max(recovered_at, _when_task_counts_as_stable(latest, outcomes, history))
     if recovered_at <= now:
         return None
     return FailedRelease(
@@ -106,7 +106,7 @@ def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bo
     return not changed or any(secret_id in version_ids for secret_id in changed)
 
 
-def _slots_reached(
+def _latest_task_and_outcomes_per_slot(
     history: TaskHistory, task_ids: Container[str]
 ) -> Iterator[tuple[Task, list[TaskOutcome]]]:
     """Yield the latest of the given tasks in each slot, with the outcomes of those in that slot.
@@ -140,10 +140,12 @@ def _tasks_and_outcomes(
     return tasks, outcomes
 
 
-def _stayed_up_at(task: Task, outcomes: list[TaskOutcome], history: TaskHistory) -> float:
+def _when_task_counts_as_stable(
+    task: Task, outcomes: list[TaskOutcome], history: TaskHistory
+) -> float:
     if not task.running:
         return inf
     seconds = history.service.monitor + _BEYOND_MONITOR
     if sum(outcome in FAILURE_OUTCOMES for outcome in outcomes) > 1:
-        seconds = max(seconds, history.steady_after)
+        seconds = max(seconds, history.seconds_until_task_is_steady)
     return task.seen + seconds

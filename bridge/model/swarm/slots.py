@@ -8,7 +8,7 @@ from operator import attrgetter
 from bridge.model.swarm.service import Task
 
 
-def slots_with(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
+def slots_containing_tasks(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
     """Group ``tasks`` by slot, oldest first, but only for the slots that hold a task of ``wanted``.
 
     Callers want only the few slots with a failed or exited task, so the other slots are not sorted.

@@ -124,7 +124,7 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
         before = tuple(
             {key: ref[key] for key in ref if key != VERSION_ID_KEY} for ref in swap.restore
         )
-        return _restored(references, swap.replaces, before)
+        return _with_baseline_restored(references, swap.replaces, before)
     added: list[RawReference] = [_new_reference(file, swap) for file in swap.adds]
     result: list[RawReference] = []
     for ref in references:
@@ -136,7 +136,7 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
     return result + added
 
 
-def _restored(
+def _with_baseline_restored(
     references: list[RawReference], replaces: frozenset[str], before: tuple[RawReference, ...]
 ) -> list[RawReference]:
     """Return the references with those in ``before`` put back in place of the replaced ones.

@@ -18,12 +18,12 @@ DEPLOY_ERROR = '"only updates to Labels are allowed"'
 """The engine's answer to a deploy whose ``file:`` differs from the Docker secret of that name."""
 
 
-def make_external_advice(docker_name: str) -> str:
+def advice_to_declare_secret_external(docker_name: str) -> str:
     """Return the advice to change a stack file's secret from ``file:`` to ``external: true``."""
     return f"replace its `file:` with `external: true` and `name: {docker_name}`"
 
 
-def file_warning(docker_secret: DockerSecret) -> str | None:
+def warning_that_deploy_undoes_adoption(docker_secret: DockerSecret) -> str | None:
     """Return a warning that a stack deploy may undo a Docker secret's adoption, with the remedy.
 
     The result is None if no stack created the Docker secret. The swarm does not keep a stack's
@@ -35,7 +35,7 @@ def file_warning(docker_secret: DockerSecret) -> str | None:
     return (
         f"the stack {stack} once wrote {docker_secret.name} from a `file:`. If its file still says"
         " so, each deploy undoes an adoption, and after a rotation fails with"
-        f" {DEPLOY_ERROR}: {make_external_advice(docker_secret.name)}"
+        f" {DEPLOY_ERROR}: {advice_to_declare_secret_external(docker_secret.name)}"
     )
 
 
@@ -47,5 +47,6 @@ def adoption_steps(docker_secret: DockerSecret) -> Steps:
         return (adopt,)
     when = "it still has one: each deploy would undo the adoption"
     return Step(
-        f"edit the stack {stack}: {make_external_advice(docker_secret.name)}", when=when
+        f"edit the stack {stack}: {advice_to_declare_secret_external(docker_secret.name)}",
+        when=when,
     ), adopt

@@ -126,7 +126,7 @@ def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) ->
 
 
 @dataclass(frozen=True, slots=True)
-class CleanRun:
+class RunWithExitCode0:
     """A task that exited with 0, and how long it ran.
 
     Attributes:
@@ -226,7 +226,7 @@ class Slot:
         kept = [i for i, task in enumerate(self.tasks) if task.id not in outlived]
         return Slot(tuple(self.tasks[i] for i in kept), tuple(self.outcomes[i] for i in kept))
 
-    def runs(self, restart_delay: float) -> list[CleanRun]:
+    def runs(self, restart_delay: float) -> list[RunWithExitCode0]:
         """Return the tasks that exited with 0, with their durations, oldest first.
 
         Tasks on nodes that are down are left out.
@@ -237,7 +237,7 @@ class Slot:
         runs = []
         for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
             if task.exited_with_0 and task.created:
-                runs.append(_run_of(task, before, after, restart_delay))
+                runs.append(_estimate_run_duration(task, before, after, restart_delay))
         return runs
 
 
@@ -257,7 +257,9 @@ def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Tas
     return ()
 
 
-def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: float) -> CleanRun:
+def _estimate_run_duration(
+    task: Task, before: Task | None, after: Task | None, restart_delay: float
+) -> RunWithExitCode0:
     """Estimate how long a task ran, from the tasks before and after it in its slot.
 
     Swarm does not record when a task started. It creates a task when the predecessor ends, even a
@@ -270,12 +272,12 @@ def _run_of(task: Task, before: Task | None, after: Task | None, restart_delay: 
     if before is not None and outcome_of(before) in (None, TaskOutcome.REPLACED):
         if task.created < before.written < exited_at:
             lifetime = exited_at - before.written
-        return CleanRun(task, lifetime)
+        return RunWithExitCode0(task, lifetime)
     if before is not None and outcome_of(before) in EXIT_OUTCOMES:
-        return CleanRun(task, lifetime - restart_delay)
+        return RunWithExitCode0(task, lifetime - restart_delay)
     if lifetime < restart_delay:
-        return CleanRun(task, lifetime)  # it cannot have waited
-    return CleanRun(task, lifetime - restart_delay, uncertainty=restart_delay)
+        return RunWithExitCode0(task, lifetime)  # it cannot have waited
+    return RunWithExitCode0(task, lifetime - restart_delay, uncertainty=restart_delay)
 
 
 @dataclass(frozen=True, slots=True)
@@ -392,7 +394,7 @@ class TaskHistory:
                 return FailureLoop(crashed, expires_at)
         return None
 
-    def restarts_without_history(self, now: float) -> Iterator[Task]:
+    def restarts_of_forgotten_tasks(self, now: float) -> Iterator[Task]:
         """Yield the recent tasks that replaced a task which Swarm no longer lists."""
         service = self.service
         if service.update in UPDATE_IN_PROGRESS:
@@ -408,7 +410,7 @@ class TaskHistory:
     def _is_restart(self, task: Task) -> bool:
         return task.created > self.service.written + _CREATED_WITHIN
 
-    def is_missing_task_starting(self) -> bool:
+    def is_task_starting_without_failure(self) -> bool:
         """Return whether a task with the service's present secrets is starting, and likely to run.
 
         An example is the new task after a rollback. The result is False if the last task that
@@ -443,13 +445,13 @@ class TaskHistory:
     # --- does it recover by itself? --------------------------------------------------------------
 
     @property
-    def steady_after(self) -> float:
+    def seconds_until_task_is_steady(self) -> float:
         """Seconds for which a task must run to count as staying up."""
         return max(RECOVERY_PERIOD, min(self.service.unhealthy_after, RECENT_FAILURE_SECONDS))
 
     def steady_tasks(self, now: float) -> list[Task]:
         """Return the tasks that have run for long enough to count as staying up, on any version."""
-        since = now - self.steady_after
+        since = now - self.seconds_until_task_is_steady
         return [t for t in self.tasks if t.running and not t.lost and t.seen <= since]
 
     def is_down(self) -> bool:
@@ -458,7 +460,9 @@ class TaskHistory:
             return False
         if any(task.running and not task.lost for task in self.tasks):
             return False
-        has_failed = any(slot.has_unrecovered_failure(self.steady_after) for slot in self.slots)
+        has_failed = any(
+            slot.has_unrecovered_failure(self.seconds_until_task_is_steady) for slot in self.slots
+        )
         return has_failed or self.has_swarm_given_up() or self._was_restarted_only_by_update()
 
     def _was_restarted_only_by_update(self) -> bool:
@@ -522,13 +526,13 @@ class TaskHistory:
         """Return whether every replica fails repeatedly, and no task has stayed up.
 
         Some task may be running at any moment, because the replicas fail in turn. The result is
-        True only while a failing slot waits for its next task (``is_between_attempts``), and never
-        for a job.
+        True only while a failing slot waits for its next task
+        (``is_failing_slot_awaiting_next_task``), and never for a job.
         """
         if (
             self.service.runs_to_completion
             or self.steady_tasks(now)
-            or not self.is_between_attempts(now)
+            or not self.is_failing_slot_awaiting_next_task(now)
         ):
             return False
         looping = [
@@ -538,7 +542,7 @@ class TaskHistory:
         ]
         return len(looping) >= self.service.desired_tasks
 
-    def is_between_attempts(self, now: float) -> bool:
+    def is_failing_slot_awaiting_next_task(self, now: float) -> bool:
         """Return whether a failing slot waits for its next task, which is a good time to update.
 
         The result is False while a slot that has not failed runs or starts a task on the present
@@ -694,7 +698,7 @@ class TaskHistory:
         exited = self.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version_id])
         return (task for task in exited if not task.lost)
 
-    def runs_by_slot(self) -> list[list[CleanRun]]:
+    def runs_by_slot(self) -> list[list[RunWithExitCode0]]:
         """Return each slot's tasks that exited with 0, with their durations, to judge a worker."""
         return [slot.runs(self.service.restart_delay) for slot in self.slots]
 

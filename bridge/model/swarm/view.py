@@ -14,13 +14,13 @@ from typing import TypeVar
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import (
     belongs_to_other_entry,
-    entries_by_exact_name,
+    entry_names_by_hand_made_name,
     match_name,
     wildcard_adopt_names,
 )
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.audit_head import AuditHead
-from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_part
+from bridge.model.stored.docker_secret import DockerSecret, StoredFile, is_extra_file_of_version
 from bridge.model.stored.marks import QuarantineCause, RollRecord
 from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
 from bridge.model.stored.requests import (
@@ -30,7 +30,7 @@ from bridge.model.stored.requests import (
     Pause,
     RequestCommand,
 )
-from bridge.model.stored.same_content import same_value_ids
+from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_reads import VaultRead
 from bridge.model.stored.vault_requests import RequestLog
@@ -72,10 +72,12 @@ class UnparsedObject:
         name = self.name or self.id
         return f"the {self.kind} {name} ({self.error})" if name else f"a {self.kind} ({self.error})"
 
-    def may_be_of(self, secret: str) -> bool:
+    def may_be_version_of(self, secret: str) -> bool:
         """Return whether this object may be a version of the named secret."""
         by_name = not self.name or self.name.lower().startswith(f"{secret}_v".lower())
         return self.kind == "secret" and (by_name or self.secret == secret)
+
+    may_be_of = may_be_version_of  # released name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,7 +98,8 @@ class SwarmView:
         approvals: Approvals by secret name, from the state config.
         refusals: Refused writes by secret name, from the state config.
         fields: Requests to apply file fields at once, by secret name, from the state config.
-        copies: The copies of versions' labels in the state config: see ``copies_in_state``.
+        copies: The copies of versions' labels in the state config: see
+            ``label_copies_in_state_config``.
         unread: Listed objects that could not be parsed.
         audit: The head of the evidence chain, from the state config; None if there is none.
         vault_requests: The answers to the requests in Vault, from the state config.
@@ -169,7 +172,9 @@ class SwarmView:
         reuses a service id. Failures are kept.
         """
         versions = tuple(v for secret in self.secrets if (v := SecretVersion.read(secret)))
-        versions = tuple(self._with_files(v) if v.parts or v.removed else v for v in versions)
+        versions = tuple(
+            self._without_removed_files(v) if v.parts or v.removed else v for v in versions
+        )
         if any(unread.kind == "service" for unread in self.unread):
             return versions  # the set of existing services is unknown
         alive = self.service_by_id.keys() | self.unclear
@@ -177,7 +182,7 @@ class SwarmView:
 
     mirrors = property(lambda self: self.versions)  # released name
 
-    def _with_files(self, version: SecretVersion) -> SecretVersion:
+    def _without_removed_files(self, version: SecretVersion) -> SecretVersion:
         """Return a version without the files whose Docker secrets were removed.
 
         A file is kept if an alias still has its bytes.
@@ -193,7 +198,7 @@ class SwarmView:
         left = [
             file.id for name, file in files.items() if name in in_aliases or self.exists(file.id)
         ]
-        return version.without_removed_parts(left)
+        return version.without_removed_files(left)
 
     def exists(self, secret_id: str) -> bool:
         """Return whether the engine has a Docker secret."""
@@ -256,7 +261,9 @@ class SwarmView:
     @cached_property
     def _versions_by_name(self) -> Mapping[tuple[str, str], tuple[SecretVersion, ...]]:
         newest_first = sorted(self.versions, key=by_order, reverse=True)
-        return grouped(((version.instance, version.secret), version) for version in newest_first)
+        return group_by_key(
+            ((version.instance, version.secret), version) for version in newest_first
+        )
 
     @cached_property
     def version_by_id(self) -> Mapping[str, SecretVersion]:
@@ -297,7 +304,11 @@ class SwarmView:
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret is hand-made, or is this instance's but lacks labels."""
         secret = self.secret_by_id.get(secret_id)
-        if secret is None or secret_id in self.version_by_id or is_part(secret.labels):
+        if (
+            secret is None
+            or secret_id in self.version_by_id
+            or is_extra_file_of_version(secret.labels)
+        ):
             return False
         if secret_id in self.alias_by_id:
             return False
@@ -309,26 +320,30 @@ class SwarmView:
         return {secret.name.lower(): secret for secret in self.secrets if not secret.removed}
 
     @cached_property
-    def orphaned_parts(self) -> tuple[DockerSecret, ...]:
+    def files_without_a_version(self) -> tuple[DockerSecret, ...]:
         """The Docker secrets that hold an extra file but that no version lists, of any instance.
 
         A version with several files has one Docker secret for each. A crash while they are created
         can leave some behind.
         """
-        parts = [secret for secret in self.secrets if is_part(secret.labels)]
+        parts = [secret for secret in self.secrets if is_extra_file_of_version(secret.labels)]
         named = {
             part.id for version in self.versions if version.parts for part in version.parts.values()
         }
         return tuple(part for part in parts if part.id not in named)
 
-    strays = property(lambda self: self.orphaned_parts)  # released name
+    strays = property(lambda self: self.files_without_a_version)  # released name
 
-    def removable_orphans(self, instance: str) -> list[DockerSecret]:
+    def removable_files_without_a_version(self, instance: str) -> list[DockerSecret]:
         """Return an instance's leftover files that belong to no version and are not needed."""
-        own = (stray for stray in self.orphaned_parts if stray.labels.get(INSTANCE) == instance)
+        own = (
+            stray
+            for stray in self.files_without_a_version
+            if stray.labels.get(INSTANCE) == instance
+        )
         return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
 
-    litter = removable_orphans  # released name
+    litter = removable_files_without_a_version  # released name
 
     def may_remove(self, file_id: str) -> bool:
         """Return whether nothing can be referring to the Docker secret of one file (I1).
@@ -344,14 +359,18 @@ class SwarmView:
         and is not needed.
         """
         holder = self.secret_by_lower_name.get(name.lower())
-        return None if holder is None or holder in self.removable_orphans(instance) else holder
+        return (
+            None
+            if holder is None or holder in self.removable_files_without_a_version(instance)
+            else holder
+        )
 
     holder_of = secret_occupying  # released name
 
     @cached_property
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
         """Tasks by the id of their service."""
-        return grouped((task.service_id, task) for task in self.tasks)
+        return group_by_key((task.service_id, task) for task in self.tasks)
 
     def history_of(self, service: Service) -> TaskHistory:
         """Return the task history of a service, which is derived on first use."""
@@ -360,7 +379,7 @@ class SwarmView:
             tasks = self.tasks_by_service.get(service.id, ())
             # The record only gives exit code 0 its meaning, and finding it has a cost.
             needs_record = any(task.exited_with_0 for task in tasks)
-            record = self.latest_record(service) if needs_record else None
+            record = self.latest_rollout_record(service) if needs_record else None
             history = TaskHistory.of(service, tasks, record)
             self._histories[service.id] = history
         return history
@@ -379,7 +398,7 @@ class SwarmView:
         return no_node is not None and no_node.unplaced
 
     @cached_property
-    def ids_awaiting_a_node(self) -> frozenset[str]:
+    def secret_ids_of_unschedulable_services(self) -> frozenset[str]:
         """Ids of the Docker secrets that are in use by services which cannot be scheduled."""
         ids: set[str] = set()
         for service in filter(self.why_unschedulable, self.services):
@@ -398,13 +417,13 @@ class SwarmView:
         """
         for service_id in filter(version.is_rolling_to, version.records):
             service = self.service_by_id.get(service_id)
-            block = version.block_for(service_id)
+            block = version.blocked_rollout_to(service_id)
             stays_blocked = block is not None and not block.back
             if not (stays_blocked or (service and self.why_unschedulable(service))):
                 return True
         return False
 
-    def histories_on(self, secret_id: str) -> Iterator[TaskHistory]:
+    def task_histories_using_secret(self, secret_id: str) -> Iterator[TaskHistory]:
         """Yield the task history of each service whose Spec refers to a Docker secret."""
         return map(self.history_of, self.services_by_secret.get(secret_id, ()))
 
@@ -418,12 +437,14 @@ class SwarmView:
     @cached_property
     def services_by_secret(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each Docker secret that their Spec refers to."""
-        return grouped((held, service) for service in self.services for held in service.secret_ids)
+        return group_by_key(
+            (held, service) for service in self.services for held in service.secret_ids
+        )
 
     @cached_property
     def services_by_previous_secret(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each Docker secret that their PreviousSpec refers to."""
-        return grouped(
+        return group_by_key(
             (held, service) for service in self.services for held in service.previous or ()
         )
 
@@ -432,7 +453,7 @@ class SwarmView:
     @cached_property
     def rolling_versions_by_service(self) -> Mapping[str, tuple[SecretVersion, ...]]:
         """Versions with an open rollout, by the id of the service being rolled."""
-        return grouped(
+        return group_by_key(
             (service_id, version)
             for version in self.versions
             for service_id, record in version.records.items()
@@ -441,9 +462,11 @@ class SwarmView:
 
     open_records = property(lambda self: self.rolling_versions_by_service)  # released name
 
-    def latest_record(self, service: Service) -> RollRecord | None:
+    def latest_rollout_record(self, service: Service) -> RollRecord | None:
         """Return the record of the latest rollout that replaced a service's tasks."""
         return self._latest_records.get(service.id)
+
+    latest_record = latest_rollout_record  # released name
 
     @cached_property
     def _latest_records(self) -> Mapping[str, RollRecord | None]:
@@ -484,12 +507,12 @@ class SwarmView:
 
     @cached_property
     def _aliases_by_name(self) -> Mapping[tuple[str, str], tuple[Alias, ...]]:
-        return grouped(
+        return group_by_key(
             ((alias.instance, alias.secret), alias) for alias in self.alias_by_id.values()
         )
 
     @cached_property
-    def alias_for_removed(self) -> Mapping[str, StoredFile]:
+    def alias_by_removed_secret_id(self) -> Mapping[str, StoredFile]:
         """For each removed Docker secret's id, the alias that still has its bytes."""
         return {
             version.files[file].id: alias
@@ -502,10 +525,12 @@ class SwarmView:
         alias = self.alias_by_id.get(secret_id)
         return alias is not None and alias.version_id not in self.version_by_id
 
-    def hand_made_under_alias(self, secret: DesiredSecret) -> list[DockerSecret]:
+    def hand_made_secrets_with_alias_name(self, secret: DesiredSecret) -> list[DockerSecret]:
         """Return the hand-made Docker secrets that occupy the names of configured aliases."""
         holders = (self.secret_by_lower_name.get(name.lower()) for _, name in secret.aliases)
         return [holder for holder in holders if holder and not self.is_managed(holder.id)]
+
+    hand_made_under_alias = hand_made_secrets_with_alias_name  # released name
 
     def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
         """Return a secret's hand-made Docker secrets that are in use or are aliases.
@@ -519,10 +544,10 @@ class SwarmView:
         names = (
             by_name if wildcard_adopt_names(secret) else (secret.name, *secret.hand_made_base_names)
         )
-        candidates = self.hand_made_named(names)
+        candidates = self.hand_made_secrets_named(names)
         return tuple(each for each in candidates if match_name(secret, each.name))
 
-    def hand_made_named(self, names: Iterable[str]) -> list[DockerSecret]:
+    def hand_made_secrets_named(self, names: Iterable[str]) -> list[DockerSecret]:
         """Return the hand-made Docker secrets called ``name`` or ``name_vN``, for any of the names.
 
         Only those that are in use or are aliases are returned.
@@ -532,7 +557,7 @@ class SwarmView:
 
     @cached_property
     def _hand_made_by_name(self) -> Mapping[str, tuple[DockerSecret, ...]]:
-        return grouped(
+        return group_by_key(
             (name, secret)
             for secret in self.secrets
             if secret.id not in self.version_by_id
@@ -549,7 +574,7 @@ class SwarmView:
     @cached_property
     def services_by_alias(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each alias that their Spec names."""
-        return grouped(
+        return group_by_key(
             (alias_id, service)
             for service in self.services
             for alias_id in service.docker_ids & self.alias_by_id.keys()
@@ -598,7 +623,7 @@ class SwarmView:
     def tasks_by_secret(self) -> Mapping[str, tuple[Task, ...]]:
         """Unfinished tasks by the id of each Docker secret that they refer to."""
         unfinished = (task for task in self.tasks if task.unfinished)
-        return grouped((held, task) for task in unfinished for held in task.secret_ids)
+        return group_by_key((held, task) for task in unfinished for held in task.secret_ids)
 
     @cached_property
     def baseline_ids(self) -> frozenset[str]:
@@ -627,13 +652,13 @@ class SwarmView:
         Several secrets may share a path, and each then has its own Docker secret for a version.
         """
         ids = self.used_ids | self.rollback_target_ids
-        identities = {self._identity_of_value(v) for v in self.versions if v.id in ids}
+        identities = {self._vault_version_kept_in_use(v) for v in self.versions if v.id in ids}
         for newest, *older in self._versions_by_name.values():
             if newest.asides:  # quarantined, so services are about to roll back
                 identities.update([version.identity for version in older if not version.asides][:1])
         return frozenset(identities)
 
-    def _identity_of_value(self, version: SecretVersion) -> Identity:
+    def _vault_version_kept_in_use(self, version: SecretVersion) -> Identity:
         """Return the Vault version that a Docker secret keeps in use.
 
         That is usually its own version. But say that an alias was adopted as version 3, and version
@@ -644,14 +669,14 @@ class SwarmView:
             return version.identity
         newest, *older = self.versions_of(version.instance, version.secret)
         is_same_path = newest.identity.source == version.identity.source
-        if is_same_path and version.id in same_value_ids(newest, older):
+        if is_same_path and version.id in version_ids_with_same_value(newest, older):
             return newest.identity
         return version.identity
 
     @cached_property
     def used_numbers_by_path(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
         """The version numbers in use, by source and creation time of the Vault path (I12)."""
-        return grouped(
+        return group_by_key(
             ((identity.source, identity.path_created), identity.version)
             for identity in self.identities_in_use
         )
@@ -684,13 +709,13 @@ class SwarmView:
         - Those that a service keeps in place of a later version with equal content.
         """
         previous = (service.previous for service in self.services if service.previous)
-        recorded = self.baseline_ids.union(*self._untried_baselines())
+        recorded = self.baseline_ids.union(*self._baselines_of_taskless_rollouts())
         return self.used_ids.union(recorded, self.standing_in, *previous)
 
-    def _untried_baselines(self) -> Iterator[frozenset[str]]:
+    def _baselines_of_taskless_rollouts(self) -> Iterator[frozenset[str]]:
         for version in self.versions:
             for service in self.services_by_secret.get(version.id, ()) if version.records else ():
-                record = version.untried_record(service.id)
+                record = version.record_if_no_task_ran_and_not_good(service.id)
                 if record:
                     yield record.baseline_ids
 
@@ -723,7 +748,7 @@ class SwarmView:
 
     @cached_property
     def _versions_by_credential_key(self) -> Mapping[tuple[str, ...], tuple[SecretVersion, ...]]:
-        return grouped(
+        return group_by_key(
             (tie, version) for version in self.versions for tie in version.credential_keys
         )
 
@@ -776,7 +801,7 @@ class SwarmView:
         return frozenset(task.id for task in self.tasks if task.lost)
 
 
-def grouped(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
+def group_by_key(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
     """Group values by key, preserving their order."""
     groups: defaultdict[_K, list[_V]] = defaultdict(list)
     for key, value in pairs:
@@ -798,7 +823,7 @@ def hand_made_in_use(
         for secret in secrets
         if (docker_secrets := swarm.hand_made_versions(secret))
     ]
-    owners = entries_by_exact_name(secrets) if matches else {}
+    owners = entry_names_by_hand_made_name(secrets) if matches else {}
     by_name = {}
     for secret, docker_secrets in matches:
         if own := tuple(
@@ -809,4 +834,5 @@ def hand_made_in_use(
 
 
 # Former names, which are released.
+grouped = group_by_key
 Unread = UnparsedObject

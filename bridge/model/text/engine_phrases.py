@@ -78,7 +78,7 @@ def translate_engine_phrases(text: str) -> str:
 
     Parts of the message may have been translated already.
     """
-    text = _translated(text)
+    text = _replace_known_phrases(text)
     ending = ""
     for remark, sentence in _INLINE_REMARKS.items():
         if remark in text or sentence in text:
@@ -90,7 +90,7 @@ def translate_engine_phrases(text: str) -> str:
     return text.removesuffix(".") + ending if ending else text
 
 
-def _translated(text: str) -> str:
+def _replace_known_phrases(text: str) -> str:
     for pattern, replacement in _TRANSLATIONS:
         text = pattern.sub(replacement, text)
     return text
@@ -101,7 +101,7 @@ def cause_of_failure(why: str) -> str:
 
     If a task's error follows, an opening such as "Swarm rolled the service back" is left out.
     """
-    return translate_engine_phrases(_LEADING_REACTION.sub("", _translated(why)))
+    return translate_engine_phrases(_LEADING_REACTION.sub("", _replace_known_phrases(why)))
 
 
 # Former names, which are released.

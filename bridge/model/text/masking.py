@@ -126,13 +126,13 @@ def mask_statement(text: str) -> str:
 def _looks_generated(word: str) -> bool:
     if _ADDRESS_OR_CODE.fullmatch(word):
         return False
-    if any(_has_all(run, "[A-Za-z]", r"\d") for run in _TOKEN_LIKE_TEXT.findall(word)):
+    if any(_matches_all_patterns(run, "[A-Za-z]", r"\d") for run in _TOKEN_LIKE_TEXT.findall(word)):
         return True
     # A password policy may mix in other characters.
-    return len(word) >= _SHORTEST_PASSWORD and _has_all(word, "[A-Z]", "[a-z]", r"\d")
+    return len(word) >= _SHORTEST_PASSWORD and _matches_all_patterns(word, "[A-Z]", "[a-z]", r"\d")
 
 
-def _has_all(text: str, *patterns: str) -> bool:
+def _matches_all_patterns(text: str, *patterns: str) -> bool:
     return all(re.search(pattern, text) for pattern in patterns)
 
 

@@ -54,7 +54,7 @@ def unusable_version_number(why: Unreadable) -> int | None:
     return why.version if isinstance(why, Unusable) else None
 
 
-def steps_of(why: Unreadable) -> Steps:
+def advice_for_vault_error(why: Unreadable) -> Steps:
     """Return the leader's advice for a Vault error; empty if the reason's usual advice applies."""
     return why.steps if isinstance(why, Unusable) else ()
 

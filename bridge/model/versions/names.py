@@ -65,7 +65,9 @@ def candidate_docker_names(name: str, identity: Identity, remade: int = 0) -> tu
     length = min(_SUFFIX_LENGTH, _MAX_DOCKER_NAME - len(plain) - 1)
     if length < 1:
         return first
-    suffixes = (suffix_of(*parts, str(attempt))[:length] for attempt in range(_SUFFIX_COUNT))
+    suffixes = (
+        short_digest_suffix(*parts, str(attempt))[:length] for attempt in range(_SUFFIX_COUNT)
+    )
     return tuple(dict.fromkeys((*first, *(f"{plain}_{suffix}" for suffix in suffixes))))
 
 
@@ -75,7 +77,7 @@ def is_version_name(name: str, docker_name: str) -> bool:
     return re.fullmatch(pattern, docker_name) is not None
 
 
-def suffix_of(*parts: str) -> str:
+def short_digest_suffix(*parts: str) -> str:
     """Return a short digest in lower-case letters and digits, since names are case-insensitive."""
     digest = hashlib.sha256("\n".join(parts).encode()).digest()
     return b32encode(digest).decode().lower()[:_SUFFIX_LENGTH]
@@ -119,10 +121,11 @@ def rotation_name(instance: str, secret: str, identity: Identity) -> str:
     """
     parts = [instance, source_label(identity.source), identity.path_created]
     parts += [] if identity.path_created == ROLE_PATH_CREATED else [identity.created]
-    return f"{secret}@{identity.version}-{suffix_of(*parts)}"
+    return f"{secret}@{identity.version}-{short_digest_suffix(*parts)}"
 
 
 # Former names, which are released.
+suffix_of = short_digest_suffix
 names_of = candidate_docker_names
 names_by_hand = hand_made_base_names
 rotation_of = rotation_name

@@ -69,12 +69,12 @@ def name_version(
     ending = f"_v{number}"
     is_plain = docker_name.endswith(ending) if has_files else docker_name == secret + ending
     if is_plain and number != HAND_MADE_VERSION:
-        return _plain(number)
+        return _cached_name_for_number(number)
     return VersionName(number, docker_name, is_generation)
 
 
 @lru_cache(maxsize=1024)
-def _plain(number: int) -> VersionName:
+def _cached_name_for_number(number: int) -> VersionName:
     """Return a cached ``VersionName``, since thousands of versions have the same few numbers."""
     return VersionName(number)
 

@@ -37,7 +37,7 @@ from bridge.model.swarm.task_history import ExitExpectation, TaskHistory, TaskOu
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.derived_view import DerivedView
+from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
 
 FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
@@ -103,7 +103,7 @@ class ObjectsToRefresh:
 
 
 @dataclass(slots=True)
-class _Outdated:
+class _OutdatedObjects:
     """The objects that events have invalidated since the latest read began."""
 
     everything: bool = False
@@ -158,13 +158,13 @@ class SwarmCache:
         self._instance = instance
         self._lock = threading.Lock()
         self._observation: SwarmObservation | None = None
-        self._derived = DerivedView()
+        self._derived = ViewWithVersionsAndKinds()
         self._full_read_at = 0.0
         self._moving: frozenset[str] = frozenset()
         self._recent: frozenset[str] = frozenset()
         self._recent_at = 0.0
         self._listening = self._stopped = False
-        self._outdated = _Outdated()
+        self._outdated = _OutdatedObjects()
 
     # --- called by the listener's thread ----------------------------------------------------------
 
@@ -243,7 +243,7 @@ class SwarmCache:
             now: Monotonic seconds.
         """
         with self._lock:
-            outdated, self._outdated = self._outdated, _Outdated()
+            outdated, self._outdated = self._outdated, _OutdatedObjects()
             listening = self._listening
         observation, self._observation = self._observation, None
         if observation is None or outdated.everything or self._stopped or not listening:
@@ -275,11 +275,11 @@ class SwarmCache:
         ids, changed = self._derived.update(observation.view, observation.rollout)
         self._observation = observation
         self._moving = (self._moving - ids) | services_to_poll(changed, self._instance)
-        self._recent = (self._recent - ids) | _may_fail_soon(changed, self._instance)
+        self._recent = (self._recent - ids) | _services_that_may_fail_soon(changed, self._instance)
         if now is not None:
             self._full_read_at = self._recent_at = now
             if self._recent:
-                self._recent = _may_fail_soon(self.view, self._instance)
+                self._recent = _services_that_may_fail_soon(self.view, self._instance)
 
     keep = store  # released name
 
@@ -304,28 +304,30 @@ def services_to_poll(view: SwarmView, instance: str) -> frozenset[str]:
     unsettled = {
         service.id
         for service in view.services
-        if not is_settled(service, view.tasks_by_service.get(service.id, ()))
+        if not is_service_in_steady_state(service, view.tasks_by_service.get(service.id, ()))
         and not own_ids.isdisjoint(
-            _referenced_ids(service, view.tasks_by_service.get(service.id, ()))
+            _referenced_secret_ids(service, view.tasks_by_service.get(service.id, ()))
         )
     }
-    return frozenset(rolled | proving | unsettled | _awaiting_a_try(view, instance))
+    return frozenset(rolled | proving | unsettled | _services_awaiting_a_try(view, instance))
 
 
-def _awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
+def _services_awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
     """Return the ids of the services whose next try is due within seconds of a task's failure."""
     ids: set[str] = set()
     for version in view.versions:
         if version.quarantined and version in view.versions_of(instance, version.secret)[:1]:
-            ids.update(filter(version.is_undecided_for, version.about))
+            ids.update(filter(version.awaits_retry_for_verdict, version.about))
     return ids & view.service_by_id.keys()
 
 
-def _may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
-    return recently_rotated_services(view, instance) | _failing_on_former_versions(view, instance)
+def _services_that_may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
+    return recently_rotated_services(view, instance) | _services_failing_on_former_versions(
+        view, instance
+    )
 
 
-def _failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
+def _services_failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
     """Return the ids of the services whose tasks have ended lately, and lack the newest version.
 
     They wait for no place while they are down, and each full read may miss those seconds.
@@ -377,7 +379,7 @@ def recently_rotated_services(view: SwarmView, instance: str) -> frozenset[str]:
     return frozenset(rotated)
 
 
-def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
+def is_service_in_steady_state(service: Service, tasks: Iterable[Task]) -> bool:
     """Return whether the engine has nothing more to do for a service, as far as its tasks show."""
     if service.torn or service.update in UPDATE_IN_PROGRESS:
         # It changed during the read, or is being updated.
@@ -392,12 +394,13 @@ def is_settled(service: Service, tasks: Iterable[Task]) -> bool:
     return up_to_date and len(live) == service.desired_tasks
 
 
-def _referenced_ids(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
+def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
     """Return the ids of the Docker secrets that a service and its unfinished tasks refer to."""
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
 
 
 # Former names, which are released.
+is_settled = is_service_in_steady_state
 Seen = SwarmObservation
 Again = ObjectsToRefresh
 moving = services_to_poll

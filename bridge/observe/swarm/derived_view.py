@@ -15,7 +15,7 @@ from bridge.model.swarm.view import SwarmView
 _NOTHING = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
 
 
-class DerivedView:
+class ViewWithVersionsAndKinds:
     """``with_version_ids`` and ``with_kinds`` of the latest read.
 
     Attributes:

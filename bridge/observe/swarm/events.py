@@ -22,7 +22,7 @@ LONGEST_PAUSE = 60.0
 Event = Mapping[str, Any]
 
 
-def is_heartbeat(event: Event, instance: str) -> bool:
+def is_leader_lease_event(event: Event, instance: str) -> bool:
     """Return whether an event is a write of the leader's lease."""
     attributes = (event.get("Actor") or {}).get("Attributes") or {}
     name = lease_config_name(instance)
@@ -102,7 +102,7 @@ class EventListener:
         except SwarmUnreachable:
             pass  # the next read of the swarm reports it
         except NotGranted as error:
-            self._log_not_granted(error)
+            self._log_events_forbidden_once(error)
         finally:
             if self._handler:
                 self._handler.closed()
@@ -118,7 +118,7 @@ class EventListener:
         if event:
             self._handler.heard(event)
 
-    def _log_not_granted(self, error: NotGranted) -> None:
+    def _log_events_forbidden_once(self, error: NotGranted) -> None:
         """Log once that the bridge may not listen, which no read of the swarm would reveal."""
         if self._reported is not NotGranted:
             self._log.warning(
@@ -138,5 +138,6 @@ class EventListener:
 
 
 # Former names, which are released.
+is_heartbeat = is_leader_lease_event
 Follower = EventHandler
 Listener = EventListener

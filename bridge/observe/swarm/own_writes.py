@@ -12,7 +12,7 @@ from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
 Json = dict[str, Any]
 
 
-class InvalidatingSwarm(SwarmWrapper):
+class CacheInvalidatingSwarm(SwarmWrapper):
     """A swarm that invalidates each object which it writes, even if the write fails."""
 
     def __init__(self, swarm: WritableSwarm, cache: SwarmCache) -> None:

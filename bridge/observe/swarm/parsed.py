@@ -24,7 +24,7 @@ class ParseCache:
         """Return ``parse`` with this cache before it."""
 
         def parse_if_written(raw: _Json) -> _T:
-            stamp = _change_markers(raw)
+            stamp = _fields_that_reveal_a_change(raw)
             entry = self._previous.pop(raw["ID"], None)
             if entry is None or entry[0] != stamp:
                 entry = stamp, parse(raw)
@@ -34,7 +34,7 @@ class ParseCache:
         return parse_if_written
 
 
-def _change_markers(raw: _Json) -> object:
+def _fields_that_reveal_a_change(raw: _Json) -> object:
     """Return the fields of which one changes whenever the object does.
 
     A restored swarm uses indexes again, and the engine counts a service's tasks without a write.

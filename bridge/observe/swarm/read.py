@@ -16,7 +16,11 @@ from typing import Any, TypeVar
 from bridge.errors import PARSE_ERRORS, NotFound, SwarmUnreachable
 from bridge.model.configuration.desired import Rollout
 from bridge.model.stored.audit_head import AUDIT, AuditHead
-from bridge.model.stored.copies import copies_in_state, latest_copies, removed_versions
+from bridge.model.stored.copies import (
+    label_copies_in_state_config,
+    latest_label_copies,
+    removed_versions,
+)
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
 from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
 from bridge.model.stored.requests import (
@@ -39,13 +43,13 @@ from bridge.model.swarm.fingerprint import (
     template_hash_without_secrets,
 )
 from bridge.model.swarm.finished_tasks import (
-    with_completed_marked,
+    with_completed_services_marked,
     with_finish_times_corrected,
-    with_nodes_counted,
+    with_global_task_counts,
 )
 from bridge.model.swarm.health_check import probe_interval, start_period, time_to_fail
 from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.reboots import may_be_lost_in_reboot, rebooted_ids
+from bridge.model.swarm.reboots import may_be_lost_in_reboot, task_ids_lost_in_reboot
 from bridge.model.swarm.service import (
     CRONJOB_LABEL,
     STACK_LABEL,
@@ -131,7 +135,9 @@ def observe_whole_swarm(
 
 def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> SwarmObservation:
     parsed.begin_read()
-    services, unread_services = _parse_each("service", swarm.services(), parsed.cached(_service))
+    services, unread_services = _parse_each(
+        "service", swarm.services(), parsed.cached(_parse_service)
+    )
     raw_tasks = swarm.tasks()
     raw_nodes = swarm.nodes()
     nodes, unread_nodes = _parse_each("node", raw_nodes, _node_id_and_is_down)
@@ -139,34 +145,38 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
     # With a node that is not understood the list is incomplete, so no task may count as one whose
     # node was removed.
     node_ids = None if unread_nodes else frozenset(node for node, _ in nodes)
-    tasks, unread_tasks = _parse_each("task", raw_tasks, lambda raw: _task(raw, down, node_ids))
+    tasks, unread_tasks = _parse_each(
+        "task", raw_tasks, lambda raw: _parse_task(raw, down, node_ids)
+    )
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
-    nodes_written = dict(_parse_each("node", raw_nodes, _node_update_time)[0])
-    tasks = _with_reboots(tasks, rebooted_ids(tasks))
-    all_nodes = _all_nodes(raw_nodes)
-    tasks = _with_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
+    nodes_written = dict(_parse_each("node", raw_nodes, _node_id_and_update_time)[0])
+    tasks = _mark_rebooted_tasks(tasks, task_ids_lost_in_reboot(tasks))
+    all_nodes = _parse_nodes_if_all_valid(raw_nodes)
+    tasks = _mark_tasks_on_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
     raw_secrets = swarm.secrets()
-    parse_secret = parsed.cached(partial(_secret, instance=instance))
+    parse_secret = parsed.cached(partial(_parse_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
     secret_indexes, _ = _parse_each("secret", raw_secrets, _id_and_index)
     del raw_secrets
-    state = _state_fields(swarm.config(state_config_name(instance)))
+    state = _view_fields_from_state_config(swarm.config(state_config_name(instance)))
     secrets += removed_versions(secrets, dict(secret_indexes), state["copies"])
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
-    services = with_completed_marked(with_nodes_counted(services, tasks), tasks)
+    services = with_completed_services_marked(with_global_task_counts(services, tasks), tasks)
     consistent = after.copy()
     for unread in unread_tasks:
         consistent.pop(unread.service_id, None)
     view = SwarmView(
         as_of=now,
         secrets=tuple(secrets),
-        services=tuple(_marked_if_changed(service, consistent) for service in services if service),
+        services=tuple(
+            _mark_if_changed_during_read(service, consistent) for service in services if service
+        ),
         tasks=tuple(tasks),
         **state,
         unread=(*unread_secrets, *unread_services, *unread_tasks, *unread_nodes),
         nodes=scheduler_inputs_hash(raw_nodes),
-        node_names=dict(_parse_each("node", raw_nodes, _node_name)[0]),
+        node_names=dict(_parse_each("node", raw_nodes, _node_id_and_hostname)[0]),
         all_nodes=all_nodes,
         unclear=frozenset(after) - {service.id for service in services if service},
     )
@@ -199,10 +209,10 @@ def refresh_observation(
         if refreshed and refresh.secrets:
             refreshed = _refresh_secrets(swarm, refreshed, refresh.secrets, instance)
         if refreshed and refresh.config:
-            refreshed = _refresh_state(swarm, refreshed, instance)
+            refreshed = _refresh_state_config(swarm, refreshed, instance)
     except PARSE_ERRORS:
         return None
-    if refreshed and _names_unknown_secret(refreshed, refresh.services):
+    if refreshed and _any_service_uses_unknown_secret(refreshed, refresh.services):
         return None
     return refreshed
 
@@ -213,7 +223,9 @@ def _has_same_nodes(swarm: Swarm, observation: SwarmObservation) -> bool:
     return down == observation.down and scheduler_inputs_hash(raws) == observation.view.nodes
 
 
-def _names_unknown_secret(observation: SwarmObservation, service_ids: Collection[str]) -> bool:
+def _any_service_uses_unknown_secret(
+    observation: SwarmObservation, service_ids: Collection[str]
+) -> bool:
     """Return whether a spec names a Docker secret that the view lacks, though it exists."""
     for service_id in service_ids:
         service = observation.view.service_by_id.get(service_id)
@@ -233,23 +245,30 @@ def _refresh_services(
         batch = ordered[start : start + MAX_SERVICES_READ_BY_ID]
         listed = swarm.services(batch)
         raws += listed
-        raw_tasks += swarm.tasks([_text(raw["ID"]) for raw in listed]) if listed else []
+        raw_tasks += swarm.tasks([_interned_string(raw["ID"]) for raw in listed]) if listed else []
         after.update(map(_id_and_index, swarm.services(batch)))
-    if after.keys() != set(ids) or _has_older_index(after, observation.indexes):
+    if after.keys() != set(ids) or _has_any_index_decreased(after, observation.indexes):
         return None
-    tasks = [_task(raw, observation.down, observation.known) for raw in raw_tasks]
-    judged = _lost_containers(observation.view, ids)
+    tasks = [_parse_task(raw, observation.down, observation.known) for raw in raw_tasks]
+    judged = _tasks_possibly_lost_in_reboot(observation.view, ids)
     if any(may_be_lost_in_reboot(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
-    tasks = _with_reboots(tasks, {task.id for task in judged.values() if task.rebooted})
-    tasks = _with_paused_nodes(with_finish_times_corrected(tasks), observation.view.all_nodes)
-    services = [service and _marked_if_changed(service, after) for service in map(_service, raws)]
-    services = with_nodes_counted(services, tasks)
-    view = _with_services(observation.view, ids, with_completed_marked(services, tasks), tasks)
+    tasks = _mark_rebooted_tasks(tasks, {task.id for task in judged.values() if task.rebooted})
+    tasks = _mark_tasks_on_paused_nodes(
+        with_finish_times_corrected(tasks), observation.view.all_nodes
+    )
+    services = [
+        service and _mark_if_changed_during_read(service, after)
+        for service in map(_parse_service, raws)
+    ]
+    services = with_global_task_counts(services, tasks)
+    view = _with_refreshed_services(
+        observation.view, ids, with_completed_services_marked(services, tasks), tasks
+    )
     return replace(observation, view=view, indexes={**observation.indexes, **after})
 
 
-def _lost_containers(view: SwarmView, service_ids: Iterable[str]) -> dict[str, Task]:
+def _tasks_possibly_lost_in_reboot(view: SwarmView, service_ids: Iterable[str]) -> dict[str, Task]:
     """Return the tasks of some services that may have ended with their machine, by id."""
     tasks = (task for id_ in service_ids for task in view.tasks_by_service.get(id_, ()))
     return {task.id: task for task in tasks if may_be_lost_in_reboot(task)}
@@ -261,34 +280,42 @@ def _refresh_secrets(
     """Read some Docker secrets again, and drop those that no longer exist."""
     raws = [raw for raw in (_secret_or_none(swarm, secret_id) for secret_id in sorted(ids)) if raw]
     after = dict(map(_id_and_index, raws))
-    if _has_older_index(after, observation.indexes):
+    if _has_any_index_decreased(after, observation.indexes):
         return None
     secrets, indexes = dict(observation.view.secret_by_id), dict(observation.indexes)
     for removed_id in set(ids) - after.keys():
         secrets.pop(removed_id, None)
         indexes.pop(removed_id, None)
     for raw in raws:
-        secret = _secret(raw, instance)
+        secret = _parse_secret(raw, instance)
         secrets[secret.id] = secret
     indexes |= after
     reads = (observation.view.secret_by_id, secrets)
     touched = (by_id[secret_id] for by_id in reads for secret_id in ids if secret_id in by_id)
     names = {secret.labels.get(SECRET) for secret in touched}
-    view = _with_removed(observation.view, secrets, names, indexes)
+    view = _with_secrets_and_removed_versions(observation.view, secrets, names, indexes)
     return replace(observation, view=view, indexes=indexes)
 
 
-def _refresh_state(swarm: Swarm, observation: SwarmObservation, instance: str) -> SwarmObservation:
+def _refresh_state_config(
+    swarm: Swarm, observation: SwarmObservation, instance: str
+) -> SwarmObservation:
     before = observation.view
-    view = replace(before, **_state_fields(swarm.config(state_config_name(instance))))
+    view = replace(
+        before, **_view_fields_from_state_config(swarm.config(state_config_name(instance)))
+    )
     if view.copies != before.copies:
         names = {secret.labels.get(SECRET) for secret in view.secrets}
-        names.update(copy.labels.get(SECRET) for copy in latest_copies([view.copies]).values())
-        view = _with_removed(view, dict(view.secret_by_id), names, observation.indexes)
+        names.update(
+            copy.labels.get(SECRET) for copy in latest_label_copies([view.copies]).values()
+        )
+        view = _with_secrets_and_removed_versions(
+            view, dict(view.secret_by_id), names, observation.indexes
+        )
     return replace(observation, view=view)
 
 
-def _with_removed(
+def _with_secrets_and_removed_versions(
     view: SwarmView,
     secrets: dict[str, DockerSecret],
     names: Collection[str | None],
@@ -306,7 +333,7 @@ def _with_removed(
     return view.with_secrets(secrets)
 
 
-def _has_older_index(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
+def _has_any_index_decreased(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
     return any(index < before.get(key, 0) for key, index in after.items())
 
 
@@ -316,7 +343,7 @@ def _secret_or_none(swarm: Swarm, secret_id: str) -> Json | None:
     return None
 
 
-def _with_services(
+def _with_refreshed_services(
     view: SwarmView, ids: Collection[str], services: Iterable[Service | None], tasks: Iterable[Task]
 ) -> SwarmView:
     """Return the view with the current services; None is a service that takes no secrets."""
@@ -330,7 +357,7 @@ def _with_services(
     )
 
 
-def _state_fields(config: Json | None) -> dict[str, Any]:
+def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
     """Return the parts of a view that come from the state config."""
     labels = _state_labels(config)
     state = labels or {}
@@ -343,7 +370,7 @@ def _state_fields(config: Json | None) -> dict[str, Any]:
         "approvals": read_approvals(state),
         "refusals": read_by_name(state, REFUSED_WRITE, RefusedWrite.read),
         "fields": read_file_fields_requests(state),
-        "copies": copies_in_state(state),
+        "copies": label_copies_in_state_config(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
         "reads": read_by_name(state, READ, VaultRead.read),
         "audit": AuditHead.read(state[AUDIT]) if AUDIT in state else None,
@@ -380,27 +407,27 @@ def _unparsed_object(kind: str, raw: Json, error: Exception) -> UnparsedObject:
     )
 
 
-def _text(value: Any) -> str:
+def _interned_string(value: Any) -> str:
     """Return a string, interned because ids and names repeat; raise ``TypeError`` otherwise."""
     if not isinstance(value, str):
         raise TypeError("no text")
     return intern(value)
 
 
-def _message(value: Any) -> str:
+def _masked_engine_message(value: Any) -> str:
     """Return an engine message, masked because it may quote a value (I6)."""
-    return _text(mask_engine_text(value)) if value else ""
+    return _interned_string(mask_engine_text(value)) if value else ""
 
 
-def _labels(value: Any) -> Mapping[str, str]:
-    return {_text(key): _text(text) for key, text in (value or {}).items()}
+def _parse_labels(value: Any) -> Mapping[str, str]:
+    return {_interned_string(key): _interned_string(text) for key, text in (value or {}).items()}
 
 
 def _id_and_index(raw: Json) -> tuple[str, int]:
-    return _text(raw["ID"]), _index(raw)
+    return _interned_string(raw["ID"]), _version_index(raw)
 
 
-def _index(raw: Json) -> int:
+def _version_index(raw: Json) -> int:
     index = raw["Version"]["Index"]
     if not isinstance(index, int):
         raise TypeError("no number")
@@ -412,124 +439,128 @@ def _state_labels(config: Json | None) -> Mapping[str, str] | None:
     if config is None:
         return None
     try:
-        return _labels(config["Spec"].get("Labels"))
+        return _parse_labels(config["Spec"].get("Labels"))
     except PARSE_ERRORS:
         return None
 
 
 def _node_id_and_is_down(raw: Json) -> tuple[str, bool]:
     """Return a node's id, and whether it is down."""
-    return _text(raw["ID"]), _text(raw["Status"]["State"]) == "down"
+    return _interned_string(raw["ID"]), _interned_string(raw["Status"]["State"]) == "down"
 
 
-def _all_nodes(raws: Iterable[Json]) -> tuple[Node, ...]:
-    nodes, unread = _parse_each("node", raws, _without_address)
+def _parse_nodes_if_all_valid(raws: Iterable[Json]) -> tuple[Node, ...]:
+    nodes, unread = _parse_each("node", raws, _parse_node_without_address)
     return () if unread else tuple(sorted(nodes, key=lambda node: node.id))
 
 
-def _without_address(raw: Json) -> Node:
+def _parse_node_without_address(raw: Json) -> Node:
     """Parse a node as the guard shows it, so that decisions do not depend on a guard."""
     return Node.read({**raw, "Status": {"State": raw["Status"].get("State")}})
 
 
-def _node_name(raw: Json) -> tuple[str, str]:
-    return _text(raw["ID"]), _text(raw["Description"]["Hostname"])
+def _node_id_and_hostname(raw: Json) -> tuple[str, str]:
+    return _interned_string(raw["ID"]), _interned_string(raw["Description"]["Hostname"])
 
 
-def _node_update_time(raw: Json) -> tuple[str, float]:
-    return _text(raw["ID"]), _seconds(raw.get("UpdatedAt"))
+def _node_id_and_update_time(raw: Json) -> tuple[str, float]:
+    return _interned_string(raw["ID"]), _parse_epoch_seconds(raw.get("UpdatedAt"))
 
 
-def _with_reboots(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
+def _mark_rebooted_tasks(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
     return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
 
 
-def _with_paused_nodes(tasks: Iterable[Task], nodes: Iterable[Node]) -> list[Task]:
+def _mark_tasks_on_paused_nodes(tasks: Iterable[Task], nodes: Iterable[Node]) -> list[Task]:
     paused = {node.id for node in nodes if node.unavailable == "paused"}
     return [replace(task, on_paused_node=True) if task.node in paused else task for task in tasks]
 
 
-def _secret(raw: Json, instance: str) -> DockerSecret:
+def _parse_secret(raw: Json, instance: str) -> DockerSecret:
     spec = raw["Spec"]
     created = parse_nanoseconds(raw["CreatedAt"]) / _NANO
-    labels = _labels(spec.get("Labels"))
+    labels = _parse_labels(spec.get("Labels"))
     require_known_layout(labels, instance)
-    driver = _text((spec.get("Templating") or {}).get("Name") or "")
+    driver = _interned_string((spec.get("Templating") or {}).get("Name") or "")
     return intern_secret(
-        DockerSecret(_text(raw["ID"]), _text(spec["Name"]), created, labels, driver)
+        DockerSecret(
+            _interned_string(raw["ID"]), _interned_string(spec["Name"]), created, labels, driver
+        )
     )
 
 
-def _references(spec: Json) -> Iterable[Reference]:
+def _parse_secret_references(spec: Json) -> Iterable[Reference]:
     container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
     for ref in container.get("Secrets") or ():
         if ref.get("File"):
             reference = Reference.read(ref)
             yield Reference(
-                secret_id=_text(reference.secret_id),
-                secret_name=_text(reference.secret_name),
-                file_name=_text(reference.file_name),
-                uid=_text(reference.uid),
-                gid=_text(reference.gid),
+                secret_id=_interned_string(reference.secret_id),
+                secret_name=_interned_string(reference.secret_name),
+                file_name=_interned_string(reference.file_name),
+                uid=_interned_string(reference.uid),
+                gid=_interned_string(reference.gid),
                 mode=int(reference.mode),
             )
 
 
-def _marked_if_changed(service: Service, after: Mapping[str, int]) -> Service:
+def _mark_if_changed_during_read(service: Service, after: Mapping[str, int]) -> Service:
     """Mark a service that has changed since it was listed; ``after`` has the later indexes."""
     return service if after.get(service.id) == service.index else replace(service, torn=True)
 
 
-def _service(raw: Json) -> Service | None:
+def _parse_service(raw: Json) -> Service | None:
     """Read a service; None for one without containers, as a plugin, which takes no secrets."""
     if "ContainerSpec" not in (raw["Spec"].get("TaskTemplate") or {}):
         return None
     spec, status = raw["Spec"], raw.get("UpdateStatus") or {}
-    index = _index(raw)
+    index = _version_index(raw)
     previous = raw.get("PreviousSpec") or {}
     mode = spec.get("Mode") or {}
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
     restart = policy.get("Condition")
-    config, labels = spec.get("UpdateConfig") or {}, _labels(spec.get("Labels"))
+    config, labels = spec.get("UpdateConfig") or {}, _parse_labels(spec.get("Labels"))
     return Service(
-        id=_text(raw["ID"]),
-        name=_text(spec["Name"]),
+        id=_interned_string(raw["ID"]),
+        name=_interned_string(spec["Name"]),
         index=index,
         kind=_service_mode(spec),
-        references=tuple(_references(spec)),
-        previous=frozenset(ref.secret_id for ref in _references(previous)) if previous else None,
-        desired_tasks=_desired_tasks(raw),
+        references=tuple(_parse_secret_references(spec)),
+        previous=frozenset(ref.secret_id for ref in _parse_secret_references(previous))
+        if previous
+        else None,
+        desired_tasks=_desired_task_count(raw),
         runs_once=restart == "none",
-        update=_update_state(status.get("State")),
-        update_message=_message(status.get("Message")),
-        update_started=_seconds(status.get("StartedAt")),
-        update_completed=_seconds(status.get("CompletedAt")),
+        update=_parse_update_state(status.get("State")),
+        update_message=_masked_engine_message(status.get("Message")),
+        update_started=_parse_epoch_seconds(status.get("StartedAt")),
+        update_completed=_parse_epoch_seconds(status.get("CompletedAt")),
         stops_first=config.get("Order") != "start-first",
         parallelism=parallelism_of(config),
-        monitor=_duration(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
-        delay=_duration(config.get("Delay") or 0),
+        monitor=_nanoseconds_to_seconds(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
+        delay=_nanoseconds_to_seconds(config.get("Delay") or 0),
         template=fingerprint(spec),
         frame=template_hash_ignoring_force(spec),
         forced_template_hash=template_hash_without_secrets(spec),
         woken=labels.get(WOKEN, ""),
-        written=_seconds(raw.get("UpdatedAt")),
+        written=_parse_epoch_seconds(raw.get("UpdatedAt")),
         setup=intern(service_settings_hash(spec)),
         stack=labels.get(STACK_LABEL, ""),
         asks=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _is_server(spec),
-        restart_delay=_duration(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
-        always_restarts=_always_restarts(spec, restart),
+        restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
+        always_restarts=_restarts_after_exit_code_zero(spec, restart),
         looks_like_server=_is_server(spec),
         unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
-        created=_seconds(raw.get("CreatedAt")),
+        created=_parse_epoch_seconds(raw.get("CreatedAt")),
         last_write_scaled=previous.get("Mode", mode) != mode,
-        completions=_completions(spec, 0),
-        was_ever_forced=_may_be_forced(spec),
-        last_write_forced=_was_just_forced(spec, previous),
+        completions=_job_total_completions(spec, 0),
+        was_ever_forced=_may_have_been_force_updated(spec),
+        last_write_forced=_was_last_update_forced(spec, previous),
         started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
         constraints=_constraints(spec["TaskTemplate"]),
     )
@@ -538,36 +569,36 @@ def _service(raw: Json) -> Service | None:
 def _constraints(template: Json) -> tuple[str, ...] | None:
     if TEMPLATE_HASH_KEY in template and "Placement" not in template:
         return None  # the guards up to 0.3.0 hide it
-    return tuple(map(_text, (template.get("Placement") or {}).get("Constraints") or ()))
+    return tuple(map(_interned_string, (template.get("Placement") or {}).get("Constraints") or ()))
 
 
-def _desired_tasks(raw: Json) -> int:
-    if _completions(raw["Spec"], 1) == 0:
+def _desired_task_count(raw: Json) -> int:
+    if _job_total_completions(raw["Spec"], 1) == 0:
         return 0  # the engine gives a job's ``MaxConcurrent``, even if nothing is to run
     return int((raw.get("ServiceStatus") or {}).get("DesiredTasks", 0))
 
 
-def _completions(spec: Json, default: int) -> int:
+def _job_total_completions(spec: Json, default: int) -> int:
     job = (spec.get("Mode") or {}).get("ReplicatedJob") or {}
     return int(job.get("TotalCompletions", default))
 
 
-def _may_be_forced(spec: Json) -> bool:
+def _may_have_been_force_updated(spec: Json) -> bool:
     template = spec["TaskTemplate"]
     # by the guard of 0.2.0
     is_hidden = TEMPLATE_HASH_KEY in template and "ForceUpdate" not in template
-    return is_hidden or _force_counter(spec) > 0
+    return is_hidden or _force_update_counter(spec) > 0
 
 
-def _was_just_forced(spec: Json, previous: Json) -> bool:
-    return bool(previous) and _force_counter(spec) > _force_counter(previous)
+def _was_last_update_forced(spec: Json, previous: Json) -> bool:
+    return bool(previous) and _force_update_counter(spec) > _force_update_counter(previous)
 
 
-def _force_counter(spec: Json) -> int:
+def _force_update_counter(spec: Json) -> int:
     return int((spec.get("TaskTemplate") or {}).get("ForceUpdate") or 0)
 
 
-def _always_restarts(spec: Json, condition: str | None) -> bool:
+def _restarts_after_exit_code_zero(spec: Json, condition: str | None) -> bool:
     """Return whether exit code 0 restarts a task. For a job, Swarm takes ``any`` as on-failure."""
     return _service_mode(spec) != ServiceMode.JOB and condition not in ("none", "on-failure")
 
@@ -590,17 +621,17 @@ def _service_mode(spec: Json) -> ServiceMode:
 
 
 @lru_cache(maxsize=64)
-def _duration(nanoseconds: float) -> float:
+def _nanoseconds_to_seconds(nanoseconds: float) -> float:
     """Return seconds, as one object for the many services that have the same setting."""
     return nanoseconds / _NANO
 
 
-def _seconds(text: str | None) -> float:
+def _parse_epoch_seconds(text: str | None) -> float:
     """Parse a time as seconds since the epoch; 0 if it is absent."""
     return parse_nanoseconds(text) / _NANO if text else 0.0
 
 
-def _update_state(text: str | None) -> UpdateState | None:
+def _parse_update_state(text: str | None) -> UpdateState | None:
     """Read the state of an update; an unknown state counts as an update in progress."""
     try:
         return UpdateState(text) if text else None
@@ -608,7 +639,7 @@ def _update_state(text: str | None) -> UpdateState | None:
         return UpdateState.UPDATING
 
 
-def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) -> Task:
+def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) -> Task:
     """Parse a task.
 
     Args:
@@ -617,25 +648,27 @@ def _task(raw: Json, down: Collection[str], node_ids: Collection[str] | None) ->
     container = (raw.get("Spec") or {}).get("ContainerSpec") or {}
     status = raw["Status"]
     container_status = status.get("ContainerStatus") or {}
-    node = _text(raw.get("NodeID") or "")
+    node = _interned_string(raw.get("NodeID") or "")
     gone = node_ids is not None and node not in node_ids
     return Task(
-        id=_text(raw["ID"]),
-        service_id=_text(raw.get("ServiceID") or ""),
-        state=_text(status["State"]),
-        desired_state=_text(raw["DesiredState"]),
-        secret_ids=frozenset(_text(ref["SecretID"]) for ref in container.get("Secrets") or ()),
-        error=_message(status.get("Err")),
+        id=_interned_string(raw["ID"]),
+        service_id=_interned_string(raw.get("ServiceID") or ""),
+        state=_interned_string(status["State"]),
+        desired_state=_interned_string(raw["DesiredState"]),
+        secret_ids=frozenset(
+            _interned_string(ref["SecretID"]) for ref in container.get("Secrets") or ()
+        ),
+        error=_masked_engine_message(status.get("Err")),
         node=node,
         lost=bool(node) and (node in down or gone),
-        seen=_seconds(status.get("Timestamp")),
-        written=_seconds(raw.get("UpdatedAt")),
-        container=_text(container_status.get("ContainerID") or ""),
+        seen=_parse_epoch_seconds(status.get("Timestamp")),
+        written=_parse_epoch_seconds(raw.get("UpdatedAt")),
+        container=_interned_string(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
         release=intern(release_hash_ignoring_force(raw.get("Spec") or {})),  # many tasks share one
-        force_counter=_force_counter({"TaskTemplate": raw.get("Spec")}),
-        created=_seconds(raw.get("CreatedAt")),
+        force_counter=_force_update_counter({"TaskTemplate": raw.get("Spec")}),
+        created=_parse_epoch_seconds(raw.get("CreatedAt")),
     )
 
 

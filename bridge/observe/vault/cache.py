@@ -162,13 +162,18 @@ class VaultAnswers:
     def held_back_count(self) -> int:
         """Number of paths with a held-back change, not counting transient errors."""
         pending = self._pending.items()
-        return sum(_is_change(answer, self._answers.get(source)) for source, (answer, _) in pending)
+        return sum(
+            _has_answer_changed(answer, self._answers.get(source))
+            for source, (answer, _) in pending
+        )
 
     held_back = held_back_count  # released name
 
     def changed_sources(self, answers: AnswersBySource) -> list[Source]:
         """Return the sources for which these answers, not yet stored, differ from the cache."""
-        return [s for s, answer in answers.items() if _is_change(answer, self._answers.get(s))]
+        return [
+            s for s, answer in answers.items() if _has_answer_changed(answer, self._answers.get(s))
+        ]
 
     changed = changed_sources  # released name
 
@@ -214,7 +219,11 @@ class VaultAnswers:
         before, awaited = self._answers.get(source), source in self._awaited
         self._awaited.discard(source)
         self._latest_sent_at = max(self._latest_sent_at, started)
-        if before is not None and (awaited or before != answer) and not _is_newer(answer, before):
+        if (
+            before is not None
+            and (awaited or before != answer)
+            and not _has_newer_version_or_more_paths(answer, before)
+        ):
             self._pending[source] = answer, started
             self._release_at = min(self._release_at, now + self.hold_back)
             return False
@@ -231,7 +240,9 @@ def means_vault_unavailable(answer: Document | Unreadable) -> bool:
     return isinstance(answer, Unreadable) and answer.is_vault_unavailable
 
 
-def _is_change(answer: Document | Unreadable, before: Document | Unreadable | None) -> bool:
+def _has_answer_changed(
+    answer: Document | Unreadable, before: Document | Unreadable | None
+) -> bool:
     if (
         before is None
         or answer is before
@@ -245,7 +256,9 @@ def _is_change(answer: Document | Unreadable, before: Document | Unreadable | No
     return answer != before
 
 
-def _is_newer(answer: Document | Unreadable, before: Document | Unreadable) -> bool:
+def _has_newer_version_or_more_paths(
+    answer: Document | Unreadable, before: Document | Unreadable
+) -> bool:
     """Return whether a path has a newer version than before, without having been recreated.
 
     A list is newer if it has gained paths and lost none.

@@ -76,17 +76,17 @@ class LeaseLookups:
         Args:
             between: Called before each look-up, since many of them take a long time.
         """
-        self.forget(self._failed_with_since_lookup(swarm, clock()))
+        self.forget(self._ids_with_task_failure_since_lookup(swarm, clock()))
         earlier = self._views
-        self._look_up(swarm, vault, clock, between)
-        if companions := self._sharing_service_with_lost(earlier, swarm):
+        self._look_up_generations(swarm, vault, clock, between)
+        if companions := self._ids_sharing_service_with_lost_lease(earlier, swarm):
             # Leases are often lost together, and a service needs all of them in one update (I17).
             self.forget(companions)
-            self._look_up(swarm, vault, clock, between)
+            self._look_up_generations(swarm, vault, clock, between)
 
     look = look_up_missing  # released name
 
-    def _failed_with_since_lookup(self, swarm: SwarmView, now: float) -> set[str]:
+    def _ids_with_task_failure_since_lookup(self, swarm: SwarmView, now: float) -> set[str]:
         """Return the generations with which a task has failed in a rollout, after their lookup.
 
         The verdict on that rollout must not blame its version for a lease that was lost meanwhile.
@@ -102,7 +102,7 @@ class LeaseLookups:
                         outdated.add(secret_id)
         return outdated
 
-    def _sharing_service_with_lost(
+    def _ids_sharing_service_with_lost_lease(
         self, earlier: Mapping[str, GenerationView], swarm: SwarmView
     ) -> set[str]:
         """Return the generations with an older answer that share a service with a lost one."""
@@ -117,7 +117,7 @@ class LeaseLookups:
             secret_id for secret_id in companions if self._views[secret_id].lease_and_token_alive
         }
 
-    def _look_up(
+    def _look_up_generations(
         self,
         swarm: SwarmView,
         vault: VaultView,
@@ -142,7 +142,7 @@ class LeaseLookups:
                     failures += 1
                     vault_is_down = failures >= MAX_TIMEOUTS_IN_A_ROW or not self._vault.is_up()
                     down = view.lease if vault_is_down else None
-            self._views[version.id] = self._with_expiry(version.id, view)
+            self._views[version.id] = self._with_last_known_expiry(version.id, view)
 
     def next_lookup_at(self, now: float) -> float | None:
         """Return the deadline for retrying unknown leases before they expire; None if none is."""
@@ -161,7 +161,7 @@ class LeaseLookups:
 
     next_look = next_lookup_at  # released name
 
-    def _with_expiry(self, secret_id: str, view: GenerationView) -> GenerationView:
+    def _with_last_known_expiry(self, secret_id: str, view: GenerationView) -> GenerationView:
         """Return the view with the lease's last known expiry, if Vault gave no answer for it."""
         if not isinstance(view.lease, Unknown):
             return view

@@ -25,11 +25,11 @@ from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
-    is_in_kv,
-    is_slowed_at_rest,
-    list_pause,
-    requests_with_listings,
-    watch_period,
+    has_kv_sources,
+    is_polled_slower_when_idle,
+    poll_period_per_path,
+    request_count_including_listings,
+    seconds_between_tree_listings,
 )
 from bridge.sources.static.source import StaticRoles
 
@@ -85,13 +85,13 @@ class PollLoad:
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
         extra += sum(s.leased and s.ending != InvalidatedBy.ROTATION for s in sources)
-        roles = sum(not is_in_kv(unit) for unit in units) - urgent
-        pairs = sum(not is_slowed_at_rest(unit) for unit in units) - urgent
+        roles = sum(not has_kv_sources(unit) for unit in units) - urgent
+        pairs = sum(not is_polled_slower_when_idle(unit) for unit in units) - urgent
         return cls(len(units), urgent, extra, lists, lookups, roles=roles, pairs=pairs)
 
 
 @dataclass(frozen=True, slots=True)
-class LoadShare:
+class PollLoadShare:
     """A share of the load: so many requests in each period, which is in seconds."""
 
     subject: str
@@ -117,10 +117,10 @@ class PollPeriods:
     lookups: float
     rps: float
     longest: float = 0.0
-    parts: tuple[LoadShare, ...] = ()
+    parts: tuple[PollLoadShare, ...] = ()
 
 
-def period_at_rest(settings: Settings) -> float:
+def idle_poll_period(settings: Settings) -> float:
     """Return ``poll.at_rest``; 0 if an explicit interval replaces it."""
     return settings.poll_at_rest if settings.poll_interval is None else 0.0
 
@@ -128,7 +128,9 @@ def period_at_rest(settings: Settings) -> float:
 def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
     """Return the pace that ``poll`` and ``vault.max_rps`` give a load."""
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    brisk = watch_period(interval, requests_with_listings(load.units, load.lists), max_rps)
+    brisk = poll_period_per_path(
+        interval, request_count_including_listings(load.units, load.lists), max_rps
+    )
     period = urgent = lookups = brisk
     plain = load.units - load.urgent + load.extra
     if interval is None:
@@ -142,16 +144,16 @@ def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
         period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
     of_pairs = 2 * load.pairs
     definitions = load.roles + load.extra + load.certificates - of_pairs
-    longest = max(period, period_at_rest(settings)) if load.kv_units or definitions else period
-    lists = max(longest, list_pause(load.lists, load.units, period, max_rps))
+    longest = max(period, idle_poll_period(settings)) if load.kv_units or definitions else period
+    lists = max(longest, seconds_between_tree_listings(load.lists, load.units, period, max_rps))
     all_lookups = max(lookups, load.lookups / (max_rps * LOOKUP_SHARE_OF_RPS))
     parts = (
-        LoadShare("KV paths", load.kv_units, longest),
-        LoadShare("subfolders of trees", load.lists, lists),
-        LoadShare("roles", definitions, longest),
-        LoadShare("pairs of static roles", of_pairs, period),
-        LoadShare("single static roles", load.urgent, urgent),
-        LoadShare("leases and certificates", load.lookups - load.certificates, all_lookups),
+        PollLoadShare("KV paths", load.kv_units, longest),
+        PollLoadShare("subfolders of trees", load.lists, lists),
+        PollLoadShare("roles", definitions, longest),
+        PollLoadShare("pairs of static roles", of_pairs, period),
+        PollLoadShare("single static roles", load.urgent, urgent),
+        PollLoadShare("leases and certificates", load.lookups - load.certificates, all_lookups),
     )
     return PollPeriods(
         period=period,
@@ -164,7 +166,7 @@ def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
     )
 
 
-class RecentChanges:
+class RecentlyChangedPaths:
     """Recently changed paths, for which a correction is likely. They share ``QUIET_RPS``."""
 
     def __init__(self) -> None:
@@ -188,6 +190,7 @@ class RecentChanges:
 
 
 # Former names, which are released.
+RecentChanges = RecentlyChangedPaths
 Load = PollLoad
 Pace = PollPeriods
 pace_of = poll_periods_for

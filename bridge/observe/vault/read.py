@@ -9,7 +9,13 @@ from typing import Any
 
 from bridge.errors import PARSE_ERRORS, LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import GenerationView, Gone, Leased, LookupResult, custody_meta
+from bridge.model.stored.leased import (
+    GenerationView,
+    Gone,
+    Leased,
+    LookupResult,
+    custody_token_metadata,
+)
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
@@ -45,11 +51,15 @@ def read_vault_view(vault: Vault, units: ReadUnits, now: float) -> VaultView:
             unread = {source for other in (unit, *pending) for source in other}
             pending = deque(other for other in units.units_at(now) if other.sources[0] in unread)
         else:
-            answers.store(unit_answers, now, now, up=is_vault_up_given(vault, unit_answers))
+            answers.store(
+                unit_answers, now, now, up=is_vault_up_judging_by_answers(vault, unit_answers)
+            )
     return answers.view(0.0)
 
 
-def is_vault_up_given(vault: Vault, answers: Mapping[Source, Document | Unreadable]) -> bool:
+def is_vault_up_judging_by_answers(
+    vault: Vault, answers: Mapping[Source, Document | Unreadable]
+) -> bool:
     """Return whether Vault as a whole is up; query it only if an answer suggests an outage."""
     suspects_outage = any(
         isinstance(answer, Unreadable) and answer.everywhere for answer in answers.values()
@@ -133,18 +143,20 @@ def look_up_generation(
         elsewhere = Unknown(Reason.UNMAPPED, message)
         return GenerationView(now, elsewhere, elsewhere)
     if expires:
-        lookup_result = _unknown_on_error(
+        lookup_result = _lookup_result_or_unknown(
             lambda: _look_up_certificate(vault, version, leased, now, polled)
         )
         return GenerationView(now, lookup_result, lookup_result)
-    lease = _look_up(lambda: vault.leases.lease(leased.lease), now)
+    lease = _look_up_lifetime(lambda: vault.leases.lease(leased.lease), now)
     if isinstance(lease, Unknown):
         return GenerationView(now, lease, lease)
 
     def is_ours(token: Json) -> bool:
-        return vault.leases.is_ours(dict(token), custody_meta(version.instance, version.secret))
+        return vault.leases.is_ours(
+            dict(token), custody_token_metadata(version.instance, version.secret)
+        )
 
-    custody = _look_up(lambda: vault.leases.token(leased.accessor), now, is_ours)
+    custody = _look_up_lifetime(lambda: vault.leases.token(leased.accessor), now, is_ours)
     return GenerationView(now, lease, custody)
 
 
@@ -170,7 +182,7 @@ def _look_up_certificate(
     return replace(life, revoked_issuer=kind_of(source).revoked_issuer(vault, source, leased) or "")
 
 
-def _look_up(
+def _look_up_lifetime(
     fetch: Callable[[], Json | None], now: float, is_ours: Callable[[Json], bool] = lambda _: True
 ) -> LookupResult:
     def read() -> LookupResult:
@@ -179,10 +191,10 @@ def _look_up(
             return Gone()
         return replace(parse_lifetime(raw, now), foreign=not is_ours(raw))
 
-    return _unknown_on_error(read)
+    return _lookup_result_or_unknown(read)
 
 
-def _unknown_on_error(read: Callable[[], LookupResult]) -> LookupResult:
+def _lookup_result_or_unknown(read: Callable[[], LookupResult]) -> LookupResult:
     try:
         return read()
     except VaultUnreachable as error:
@@ -220,7 +232,7 @@ def parse_lifetime(raw: Json, now: float) -> Life:
 
 # Former names, which are released.
 look_at_vault = read_vault_view
-is_up_after = is_vault_up_given
+is_up_after = is_vault_up_judging_by_answers
 look_at = read_unit
 look_at_generation = look_up_generation
 read_life = parse_lifetime

@@ -14,7 +14,7 @@ from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
-from bridge.sources.kv.metadata import read_document
+from bridge.sources.kv.metadata import parse_kv_metadata
 
 PERIOD = 2.0
 """Seconds between two reads."""
@@ -28,10 +28,10 @@ FRESH_READ_TIMEOUT = 2.0
 NO_VERSIONS = KvDocument("", 0, {})
 
 
-def read_versions(vault: Vault, path: Source) -> KvDocument:
+def read_kv_version_metadata(vault: Vault, path: Source) -> KvDocument:
     """Read a path's metadata once; a missing path has no versions. Raises ``VaultError``."""
     try:
-        return read_document(vault.kv.metadata(path, patient=False))
+        return parse_kv_metadata(vault.kv.metadata(path, patient=False))
     except VaultRefused as error:
         if error.reason != Reason.PATH_MISSING:
             raise
@@ -40,7 +40,7 @@ def read_versions(vault: Vault, path: Source) -> KvDocument:
         raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
 
 
-def _may_read_again(latest: KvDocument | VaultError | None) -> bool:
+def _allows_immediate_reread(latest: KvDocument | VaultError | None) -> bool:
     """After an outage, a new version may be seen before the retry would find its pause."""
     if isinstance(latest, VaultUnreachable):
         return not latest.retry_after
@@ -80,7 +80,7 @@ class RequestWatcher:
             hangs = (
                 self._reading_since is not None and now - self._reading_since > FRESH_READ_TIMEOUT
             )
-            if fresh and not hangs and _may_read_again(self._latest):
+            if fresh and not hangs and _allows_immediate_reread(self._latest):
                 self._due = now
                 self._changed.notify_all()
                 self._changed.wait_for(lambda: self._latest_began >= now, FRESH_READ_TIMEOUT)
@@ -144,6 +144,10 @@ class RequestWatcher:
 
     def _read(self, vault: Vault) -> KvDocument | VaultError:
         try:
-            return read_versions(vault, self._path)
+            return read_kv_version_metadata(vault, self._path)
         except VaultError as error:
             return error
+
+
+# Former names, which are released.
+read_versions = read_kv_version_metadata

@@ -68,7 +68,9 @@ class VaultSchedule:
 
     def period_of(self, unit: ReadUnit) -> float:
         """Return the seconds between two requests for this unit, without errors."""
-        return max(self._period, self._at_rest) if is_slowed_at_rest(unit) else self._period
+        return (
+            max(self._period, self._at_rest) if is_polled_slower_when_idle(unit) else self._period
+        )
 
     @property
     def count(self) -> int:
@@ -79,7 +81,7 @@ class VaultSchedule:
         """Return when the next request is due; infinity while all units are being read."""
         if self.is_vault_unavailable:
             return _NEVER if self._probing or not self._due else self.resumes_at
-        first = self._earliest()
+        first = self._index_of_unit_due_first()
         return _NEVER if first is None else max(self._due[first], self._not_before)
 
     due = next_due_at  # released name
@@ -89,8 +91,10 @@ class VaultSchedule:
         if self.next_due_at() > now:
             return None
         # An update may be waiting for a wanted unit, while a thousand preferred ones are overdue.
-        urgent = self._due_among(self._wanted, now) or self._due_among(self._preferred, now)
-        number = min(urgent, key=self._due.__getitem__, default=self._earliest())
+        urgent = self._due_unit_indexes(self._wanted, now) or self._due_unit_indexes(
+            self._preferred, now
+        )
+        number = min(urgent, key=self._due.__getitem__, default=self._index_of_unit_due_first())
         if number is None:
             return None
         self._wanted.discard(number)
@@ -100,7 +104,7 @@ class VaultSchedule:
 
     take = take_due_unit  # released name
 
-    def _due_among(self, numbers: Iterable[int], now: float) -> list[int]:
+    def _due_unit_indexes(self, numbers: Iterable[int], now: float) -> list[int]:
         return [number for number in numbers if self._due.get(number, _NEVER) <= now]
 
     def record_answer(self, unit: ReadUnit, started: float, pause: float = 0.0) -> None:
@@ -115,7 +119,7 @@ class VaultSchedule:
             self.make_all_due(started)
         number, repeat_at = self._unit_of.get(unit.sources[0]), self._repeat_at.pop(unit, started)
         if number is not None and self._units[number] is unit:
-            due = max(self._next_slot(number, started), started + pause)
+            due = max(self._next_poll_time(number, started), started + pause)
             self._set_due(number, min(due, repeat_at) if repeat_at > started else due)
 
     answered = record_answer  # released name
@@ -235,13 +239,13 @@ class VaultSchedule:
         self._heap = [(when, number) for number, when in self._due.items()]
         heapq.heapify(self._heap)
 
-    def _earliest(self) -> int | None:
+    def _index_of_unit_due_first(self) -> int | None:
         """Return the index of the unit that is due first, if any."""
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
         return self._heap[0][1] if self._heap else None
 
-    def _next_slot(self, number: int, started: float) -> float:
+    def _next_poll_time(self, number: int, started: float) -> float:
         """Return the time of a unit's next slot, at least half a brisk period after a request."""
         period = self.period_of(self._units[number])
         slot = (self._offset + number / len(self._units)) % 1.0 * period
@@ -253,17 +257,17 @@ class VaultSchedule:
         heapq.heappush(self._heap, (when, number))
 
 
-def is_in_kv(unit: ReadUnit) -> bool:
+def has_kv_sources(unit: ReadUnit) -> bool:
     """Return whether a unit is a KV path, a folder of them or a tree, as opposed to a role."""
     return not unit.sources[0].leased
 
 
-def is_slowed_at_rest(unit: ReadUnit) -> bool:
+def is_polled_slower_when_idle(unit: ReadUnit) -> bool:
     """Return whether ``at_rest`` slows a unit. Only its poll shows a static role's rotation."""
-    return is_in_kv(unit) or unit.sources[0].ending != InvalidatedBy.ROTATION
+    return has_kv_sources(unit) or unit.sources[0].ending != InvalidatedBy.ROTATION
 
 
-def watch_period(interval: float | None, units: int, max_rps: float) -> float:
+def poll_period_per_path(interval: float | None, units: int, max_rps: float) -> float:
     """Return the seconds between two requests for one path.
 
     For ``auto``, ``poll_periods_for`` may lengthen the result.
@@ -279,10 +283,12 @@ def watch_period(interval: float | None, units: int, max_rps: float) -> float:
     return max(interval, least)
 
 
-def list_pause(requests: int, units: int, period: float, max_rps: float) -> float:
+def seconds_between_tree_listings(
+    requests: int, units: int, period: float, max_rps: float
+) -> float:
     """Return the seconds between two listings of trees, which use the rate that polls leave.
 
-    That is at least a third of the rate; see ``requests_with_listings``.
+    That is at least a third of the rate; see ``request_count_including_listings``.
 
     Args:
         requests: Number of requests that all listings take.
@@ -292,7 +298,7 @@ def list_pause(requests: int, units: int, period: float, max_rps: float) -> floa
     return requests / max(most - units / period, most / 3)
 
 
-def requests_with_listings(units: int, requests: int) -> int:
+def request_count_including_listings(units: int, requests: int) -> int:
     """Return the request count that sets the period; listings make up at most a third of it.
 
     So a tree with very many folders is listed rarely, and does not slow down other paths.
@@ -307,4 +313,6 @@ MAX_POLL_SHARE_OF_RPS = 0.75
 
 
 # Former names, which are released.
-with_lists = requests_with_listings
+watch_period = poll_period_per_path
+list_pause = seconds_between_tree_listings
+with_lists = request_count_including_listings

@@ -29,7 +29,7 @@ MAX_VERSIONS_PER_POLL = 10
 
 
 @dataclass(frozen=True, slots=True)
-class TriggerWrites:
+class WritesToTriggerPath:
     """The writes to the trigger since the previous poll.
 
     Attributes:
@@ -50,7 +50,7 @@ class TriggerReader:
         self._path = KvPath(namespace, trigger.mount, trigger.path)
         self._version, self._created = 0, ""
 
-    def poll(self, vault: Vault) -> TriggerWrites | None:
+    def poll(self, vault: Vault) -> WritesToTriggerPath | None:
         """Return the new writes, if any. Raises ``VaultError``; the next poll then returns them."""
         path = self._path
         try:
@@ -69,11 +69,16 @@ class TriggerReader:
         written = [_listed_paths(newest)]
         complete = 0 < version - self._version <= MAX_VERSIONS_PER_POLL
         if complete:
-            written += (self._names_in_missed(vault, n) for n in range(self._version + 1, version))
+            written += (
+                self._paths_listed_in_missed_version(vault, n)
+                for n in range(self._version + 1, version)
+            )
         self._version, self._created = version, created
-        return TriggerWrites(created, frozenset().union(*written), not (complete and all(written)))
+        return WritesToTriggerPath(
+            created, frozenset().union(*written), not (complete and all(written))
+        )
 
-    def _names_in_missed(self, vault: Vault, version: int) -> set[str]:
+    def _paths_listed_in_missed_version(self, vault: Vault, version: int) -> set[str]:
         try:
             return _listed_paths(vault.kv.read_version(self._path, version))
         except VaultRefused:
@@ -81,7 +86,7 @@ class TriggerReader:
 
 
 @dataclass(frozen=True, slots=True)
-class _OpenWrite:
+class _PendingTriggerWrite:
     created: str
     seen_at: float
     unread: list[Source]
@@ -98,7 +103,7 @@ class PendingTriggerWrites:
     def __init__(self, desired: Desired) -> None:
         self.answered = ""
         self._rotations = [(s.lease.rotate_on, s.source) for s in desired.secrets if s.leased]
-        self._open: deque[_OpenWrite] = deque()
+        self._open: deque[_PendingTriggerWrite] = deque()
         self._read: set[Source] = set()
 
     def with_rotated_roles(self, named: list[Source]) -> list[Source]:
@@ -114,7 +119,7 @@ class PendingTriggerWrites:
         # merge writes, as when only the trigger is readable
         if len(self._open) >= MAX_VERSIONS_PER_POLL:
             unread.update(self._open.pop().unread)
-        self._open.append(_OpenWrite(created, now, list(unread)))
+        self._open.append(_PendingTriggerWrite(created, now, list(unread)))
 
     def close_completed(self, was_read_since: Callable[[Source, float], bool]) -> bool:
         """Close the writes whose sources were read, in their order; return whether any was."""
@@ -160,11 +165,13 @@ def sources_named_by(names: Collection[str], sources: Collection[Source]) -> lis
         paths = {name[len(mount) + 1 :] for name in names if f"{name}/".startswith(f"{mount}/")}
         paths |= {re.sub(r"^(meta)?data/", "", path) for path in paths}
         unknown = paths.difference(source.place for source in in_mount)
-        matches += (source for source in in_mount if _is_named(source, paths, unknown))
+        matches += (
+            source for source in in_mount if _is_source_named_in_paths(source, paths, unknown)
+        )
     return matches
 
 
-def _is_named(source: Source, paths: set[str], unknown: set[str]) -> bool:
+def _is_source_named_in_paths(source: Source, paths: set[str], unknown: set[str]) -> bool:
     parts = source.place.split("/")
     if any("/".join(parts[:length]) in paths for length in range(len(parts) + 1)):
         return True
@@ -175,6 +182,6 @@ def _is_named(source: Source, paths: set[str], unknown: set[str]) -> bool:
 
 
 # Former names, which are released.
-Writes = TriggerWrites
+Writes = WritesToTriggerPath
 Questions = PendingTriggerWrites
 named = sources_named_by

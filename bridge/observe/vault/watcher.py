@@ -24,9 +24,18 @@ from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
 from bridge.observe.vault.cache import AnswersBySource, VaultAnswers, means_vault_unavailable
-from bridge.observe.vault.pace import PollLoad, RecentChanges, period_at_rest, poll_periods_for
-from bridge.observe.vault.read import is_vault_up_given, read_unit
-from bridge.observe.vault.schedule import MAX_POLL_SHARE_OF_RPS, VaultSchedule, list_pause
+from bridge.observe.vault.pace import (
+    PollLoad,
+    RecentlyChangedPaths,
+    idle_poll_period,
+    poll_periods_for,
+)
+from bridge.observe.vault.read import is_vault_up_judging_by_answers, read_unit
+from bridge.observe.vault.schedule import (
+    MAX_POLL_SHARE_OF_RPS,
+    VaultSchedule,
+    seconds_between_tree_listings,
+)
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
@@ -96,9 +105,9 @@ class VaultWatcher:
         self._pace = poll_periods_for(PollLoad.of(units), settings)
         offset = random.random()  # noqa: S311 - no secret depends on it
         self._schedule = VaultSchedule(
-            units, self._pace.period, offset, self._pace.brisk, at_rest=period_at_rest(settings)
+            units, self._pace.period, offset, self._pace.brisk, at_rest=idle_poll_period(settings)
         )
-        self._recent = RecentChanges()
+        self._recent = RecentlyChangedPaths()
         self._throttle = Throttle()
         # A session that the caller of ``Loop`` supplies need not report these.
         self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
@@ -273,16 +282,16 @@ class VaultWatcher:
         """Drop the answers for some paths, and read them at once."""
         forgotten = list(sources)
         with self._changed:
-            now = self._forget(forgotten)
+            now = self._forget_answers(forgotten)
             self._answers.expect(forgotten)
             self._schedule.read_by(forgotten, now)
 
     def forget_all(self) -> None:
         """Drop all answers, and read everything at once."""
         with self._changed:
-            self._schedule.make_all_due(self._forget(self._sources))
+            self._schedule.make_all_due(self._forget_answers(self._sources))
 
-    def _forget(self, forgotten: Sequence[Source]) -> float:
+    def _forget_answers(self, forgotten: Sequence[Source]) -> float:
         """Mark the answers for these sources as missing; return the time on the boot clock."""
         now = self._clock.boot()
         self._answers.forget(forgotten, now)
@@ -318,7 +327,7 @@ class VaultWatcher:
             if self._threads_running:
                 timeout = self._first_read_timeout
                 self._first_read_timeout = 0.0  # later cycles act on the answers they have
-                self._wait_until_complete(timeout, stopping)
+                self._wait_until_all_sources_answered(timeout, stopping)
                 return
         self.read_all_due()
 
@@ -327,9 +336,11 @@ class VaultWatcher:
     def wait_for_all(self, seconds: float, stopping: Callable[[], bool]) -> None:
         """Wait until the threads have read every path once, for at most ``seconds``."""
         with self._changed:
-            self._wait_until_complete(seconds, stopping)
+            self._wait_until_all_sources_answered(seconds, stopping)
 
-    def _wait_until_complete(self, seconds: float, stopping: Callable[[], bool]) -> None:
+    def _wait_until_all_sources_answered(
+        self, seconds: float, stopping: Callable[[], bool]
+    ) -> None:
         deadline = self._clock.boot() + seconds
         while not self._answers.has_all_answers and not stopping():
             remaining = deadline - self._clock.boot()
@@ -395,7 +406,7 @@ class VaultWatcher:
         now = self._clock.boot()
         while True:
             with self._changed:
-                self._regroup_if_due(now)
+                self._retry_folder_listings_if_due(now)
                 unit = self._schedule.take_due_unit(now)
                 if unit is None:
                     self._answers.release(inf)  # no thread would do it later
@@ -406,7 +417,7 @@ class VaultWatcher:
 
     def _poll(self, finished: threading.Event, delay: float) -> None:
         vault = self._session_for_thread()
-        while unit := self._next_unit(finished, delay):
+        while unit := self._wait_for_next_due_unit(finished, delay):
             vault.is_urgent = not self._confirming.isdisjoint(unit)
             try:
                 self._read_unit(vault, unit)
@@ -417,7 +428,7 @@ class VaultWatcher:
                 finished.wait(FIRST_READ_WAKEUP_GAP)
         vault.disconnect()
 
-    def _next_unit(self, finished: threading.Event, delay: float) -> ReadUnit | None:
+    def _wait_for_next_due_unit(self, finished: threading.Event, delay: float) -> ReadUnit | None:
         """Wait for the next unit that is due; return None once ``finished`` is set.
 
         Args:
@@ -430,7 +441,7 @@ class VaultWatcher:
                 now = self._clock.boot()
                 if self._answers.release(now):
                     self._wake()
-                self._regroup_if_due(now)
+                self._retry_folder_listings_if_due(now)
                 self._slow_down_if_rate_limited(now)
                 due = threading.TIMEOUT_MAX  # while paused, only ``resume`` resumes polling
                 if self._active:
@@ -485,7 +496,7 @@ class VaultWatcher:
                 reported = ""
         vault.disconnect()
 
-    def _schedule_triggered_reads(self, writes: trigger.TriggerWrites) -> None:
+    def _schedule_triggered_reads(self, writes: trigger.WritesToTriggerPath) -> None:
         """Schedule the reads that the trigger requests at once, the named paths first."""
         named = self._trigger_writes.with_rotated_roles(
             trigger.sources_named_by(writes.names, self._sources)
@@ -512,9 +523,9 @@ class VaultWatcher:
         try:
             answers = read_unit(vault, unit, patient=self._answers.may_retry_at_once)
             if isinstance(answers, UnbatchedReason):
-                self._split_unit(unit, answers, started)
+                self._schedule_sources_separately(unit, answers, started)
                 return
-            up = is_vault_up_given(vault, answers)
+            up = is_vault_up_judging_by_answers(vault, answers)
         except BaseException:
             # Otherwise the unit would stay in flight, and never be read again.
             with self._changed:
@@ -529,7 +540,7 @@ class VaultWatcher:
             self._schedule_next_read(unit, answers, started, now)
             answers_trigger = self._trigger_writes.close_completed(self._answers.was_read_since)
             wakes = is_news or answers_trigger
-            if not wakes and self._is_first_read_wakeup_due(now):
+            if not wakes and self._should_wake_loop_for_first_answers(now):
                 wakes = True
                 self._woken_at = now
                 self._first_read_announced = self._answers.has_all_answers
@@ -538,7 +549,7 @@ class VaultWatcher:
         if wakes:
             self._wake()
 
-    def _is_first_read_wakeup_due(self, now: float) -> bool:
+    def _should_wake_loop_for_first_answers(self, now: float) -> bool:
         """Return whether to wake the loop for paths that were read for the first time."""
         if self._first_read_announced:
             return False  # the loop was woken once every path had an answer
@@ -594,7 +605,7 @@ class VaultWatcher:
         if self._answers.down:
             self._schedule.record_outage(unit, now, retry_after)
             return
-        self._schedule.record_answer(unit, started, self._pause_after(answers))
+        self._schedule.record_answer(unit, started, self._min_seconds_until_next_read(answers))
         if retry_after:
             # the request to wait applies to all paths
             self._schedule.pause_until(now + retry_after)
@@ -603,9 +614,11 @@ class VaultWatcher:
         outdated = [source for source in unit if self._answers.is_outdated(source, started)]
         self._schedule.read_by(outdated, now)
 
-        self._read_sooner(unit, answers, started)
+        self._bring_next_read_forward(unit, answers, started)
 
-    def _read_sooner(self, unit: ReadUnit, answers: AnswersBySource, started: float) -> None:
+    def _bring_next_read_forward(
+        self, unit: ReadUnit, answers: AnswersBySource, started: float
+    ) -> None:
         """Bring a unit's next read forward if it has just failed or changed, or is urgent."""
         first = unit.sources[0]
         failed = any(map(means_vault_unavailable, answers.values()))
@@ -629,18 +642,20 @@ class VaultWatcher:
             self._schedule.read_by(unit, started + period, first=False)
             self._changed.notify_all()
 
-    def _pause_after(self, answers: AnswersBySource) -> float:
+    def _min_seconds_until_next_read(self, answers: AnswersBySource) -> float:
         """Return the fewest seconds until a unit's next read; only listings have a minimum."""
         if not any(isinstance(answer, PathList) for answer in answers.values()):
             return 0.0
-        return list_pause(
+        return seconds_between_tree_listings(
             self._answers.extra_list_requests,
             self._schedule.count,
             self._schedule.period,
             self._max_rps,
         )
 
-    def _split_unit(self, unit: ReadUnit, reason: UnbatchedReason, started: float) -> None:
+    def _schedule_sources_separately(
+        self, unit: ReadUnit, reason: UnbatchedReason, started: float
+    ) -> None:
         """Schedule separate, immediate reads of sources that cannot be read together."""
         with self._changed:
             now = self._clock.boot()
@@ -651,7 +666,7 @@ class VaultWatcher:
             self._schedule.read_by(unit, 0.0)
             self._changed.notify_all()
 
-    def _regroup_if_due(self, now: float) -> None:
+    def _retry_folder_listings_if_due(self, now: float) -> None:
         """Try reading folders in one request again when that is due, or after a new login."""
         if self._units.next_retry_at == inf:
             return  # no folder is waiting for another try

@@ -34,17 +34,19 @@ class VaultStatusSink:
 
     def __init__(self, vault: Callable[[], Vault], log: Log) -> None:
         self._vault, self._log = vault, log
-        self._worker: _Worker | None = None
+        self._worker: _StatusWriterThread | None = None
 
     def configure(self, configuration: Configuration) -> None:
         """Start, keep or stop writing."""
-        if self._worker and _destination(self._worker.configuration) == _destination(configuration):
+        if self._worker and _vault_settings_and_instance(
+            self._worker.configuration
+        ) == _vault_settings_and_instance(configuration):
             self._worker.configuration = configuration
             return
         self.close()
         if settings := configuration.settings.vault.status:
             vault = self._vault().for_thread(Cancellation().for_background_thread())
-            self._worker = _Worker(vault, settings, configuration, self._log)
+            self._worker = _StatusWriterThread(vault, settings, configuration, self._log)
             self._worker.start()
 
     def publish(self, report: CycleReport) -> None:
@@ -61,11 +63,11 @@ class VaultStatusSink:
             self._worker = None
 
 
-def _destination(configuration: Configuration) -> object:
+def _vault_settings_and_instance(configuration: Configuration) -> object:
     return configuration.settings.vault, configuration.desired.instance
 
 
-class _Worker(threading.Thread):
+class _StatusWriterThread(threading.Thread):
     """Runs the writer, and keeps the heartbeat alive only while cycles succeed."""
 
     def __init__(
@@ -92,18 +94,18 @@ class _Worker(threading.Thread):
     def run(self) -> None:
         while not self._stopping.is_set():
             self.wakeup.clear()
-            has_more = self._write_round()
+            has_more = self._try_pending_writes()
             if not has_more and not self._stopping.wait(FINAL_WRITE_PAUSE):
                 self.wakeup.wait(WRITE_INTERVAL - FINAL_WRITE_PAUSE)
-        while self._write_round() and boot_clock() < self._deadline:
+        while self._try_pending_writes() and boot_clock() < self._deadline:
             pass
         self._writer.withdraw_heartbeat("Stopped", "the bridge has exited")
         self._vault.disconnect()
 
-    def _write_round(self) -> bool:
+    def _try_pending_writes(self) -> bool:
         try:
             if self.cycles:
-                self._accept_cycle(*self.cycles.pop())
+                self._pass_cycle_to_writer(*self.cycles.pop())
             if boot_clock() < self._leads_until:
                 return self._writer.write()
             self._writer.withdraw_heartbeat(
@@ -119,7 +121,7 @@ class _Worker(threading.Thread):
             self._crashed, self._leads_until = True, 0.0
         return False
 
-    def _accept_cycle(
+    def _pass_cycle_to_writer(
         self, report: CycleReport, configuration: Configuration, received_at: float
     ) -> None:
         self._leads_until = 0.0

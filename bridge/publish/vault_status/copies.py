@@ -31,7 +31,7 @@ class DocumentCache:
         self._unwanted: set[str] = set()
         self._first_expiry = inf
 
-    def set_wanted(self, documents: Mapping[str, object]) -> None:
+    def set_wanted_documents(self, documents: Mapping[str, object]) -> None:
         """Set the documents that Vault should have; None is one that cannot be vouched for."""
         previous, self._wanted = self._wanted, documents
         new = [
@@ -39,7 +39,7 @@ class DocumentCache:
             for key, document in documents.items()
             if document is None or document is not previous.get(key)
         ]
-        self._compare((*new, *(previous.keys() - documents.keys())))
+        self._compare_with_wanted((*new, *(previous.keys() - documents.keys())))
         # Somebody may wait for a change. Nobody waits for the reads of a new leader.
         changed = [
             key
@@ -52,10 +52,10 @@ class DocumentCache:
         """Return the wanted documents that Vault may not have, the latest changes first."""
         if self._clock() >= self._first_expiry:
             self._first_expiry = inf
-            self._compare(self._wanted)
+            self._compare_with_wanted(self._wanted)
         return self._outdated.keys()
 
-    def unwanted(self) -> Collection[str]:
+    def unwanted_keys(self) -> Collection[str]:
         """Return the documents that Vault may have, and should not."""
         return self._unwanted
 
@@ -67,9 +67,9 @@ class DocumentCache:
         """Store a copy, as the most recent one."""
         self._copies.pop(key, None)
         self._copies[key] = copy
-        self._compare([key])
+        self._compare_with_wanted([key])
 
-    def note_existence(self, key: str) -> None:
+    def note_document_exists(self, key: str) -> None:
         """Record that Vault has a document."""
         if key not in self._copies:
             self.put(key, CachedDocument())
@@ -77,21 +77,21 @@ class DocumentCache:
     def drop(self, key: str) -> None:
         """Record that a document was deleted."""
         del self._copies[key]
-        self._compare([key])
+        self._compare_with_wanted([key])
 
-    def distrust_oldest(self) -> None:
+    def force_reread_of_oldest(self) -> None:
         """Force a new read of the document that was read or written least recently."""
         key = next((key for key in self._copies if self._wanted.get(key)), None)
         if key:
             self._copies[key] = CachedDocument()
-            self._compare([key])
+            self._compare_with_wanted([key])
 
     def clear(self) -> None:
         """Drop all copies."""
         self._copies, self._unwanted = {}, set()
-        self._compare(self._wanted)
+        self._compare_with_wanted(self._wanted)
 
-    def _compare(self, keys: Iterable[str]) -> None:
+    def _compare_with_wanted(self, keys: Iterable[str]) -> None:
         now = self._clock()
         for key in keys:
             copy, wanted = self._copies.get(key), self._wanted.get(key)

@@ -50,9 +50,9 @@ from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
 from bridge.servers.vault.documents import (
     CheckAndSetFailed,
-    Documents,
+    JsonLimitExceeded,
+    KvDocumentStore,
     StoredDocument,
-    TooManyStrings,
 )
 from bridge.servers.vault.session import Session
 
@@ -71,7 +71,7 @@ _K = TypeVar("_K")
 _Document = Index | SecretStatus | RequestsStatus | RowPage
 
 
-class _Backlog(Generic[_K]):
+class _WriteRetryQueue(Generic[_K]):
     """Tries each new write once, and retries failed ones in turn until one fails again.
 
     So a thousand refused writes cost one request for each backoff, and hold up no other write.
@@ -87,7 +87,7 @@ class _Backlog(Generic[_K]):
     def error(self) -> str:
         return min((error for _, error in self._failed.values()), default="")
 
-    def write_due(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
+    def attempt_due_writes(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
         """Write for a slice of time; return whether more can be written at once."""
         now = self._clock()
         failed = self._failed = {
@@ -140,7 +140,7 @@ class StatusWriter:
         clock: Callable[[], float] = boot_clock,
     ) -> None:
         self._session, self._log, self._clock = session, log, clock
-        self._store = Documents(session, settings.mount)
+        self._store = KvDocumentStore(session, settings.mount)
         self._folder = f"{settings.prefix}/{instance}/"
         self._annotation_key = PREFIX + instance if settings.annotate else ""
         self.poll_period = 0.0
@@ -157,9 +157,11 @@ class StatusWriter:
         self._has_resigned_failing = False
         self._stored_heartbeat = StoredDocument()
         self._heartbeat_due = self._conflict_until = 0.0
-        self._heartbeats, self._documents, self._removals = (_Backlog[str](clock) for _ in range(3))
-        self._pages = _Backlog[str](clock)  # they do not queue behind a thousand documents
-        self._annotations = _Backlog[Source](clock)
+        self._heartbeats, self._documents, self._removals = (
+            _WriteRetryQueue[str](clock) for _ in range(3)
+        )
+        self._pages = _WriteRetryQueue[str](clock)  # they do not queue behind a thousand documents
+        self._annotations = _WriteRetryQueue[Source](clock)
         self._errors: list[str] = []
 
     def update_from_cycle(
@@ -177,12 +179,12 @@ class StatusWriter:
         has_polled_a_patch = len(patched) < len(self._patched)
         self._projection, self._view, self._patched = projection, world.vault, patched
         if is_new:
-            self._copies.set_wanted({**projection.documents, **projection.pages})
+            self._copies.set_wanted_documents({**projection.documents, **projection.pages})
         if is_new or has_polled_a_patch:
             self._unannotated = {
                 source: text
                 for source, text in projection.annotations.items()
-                if text != self._annotation(source)
+                if text != self._stored_annotation(source)
             }
         trigger = configuration.settings.vault.trigger
         triggered = world.vault.triggered
@@ -195,12 +197,18 @@ class StatusWriter:
         if self._sent_heartbeat is None:
             self._refresh_heartbeat()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
-            self._copies.distrust_oldest()  # somebody may have deleted it
-        has_more = self._documents.write_due(self._due_documents(), self._write_document)
-        has_more = self._pages.write_due(self._due_pages(), self._write_document) or has_more
+            self._copies.force_reread_of_oldest()  # somebody may have deleted it
+        has_more = self._documents.attempt_due_writes(self._due_documents(), self._write_document)
+        has_more = (
+            self._pages.attempt_due_writes(self._due_pages(), self._write_document) or has_more
+        )
         self._refresh_heartbeat()
-        has_more = has_more or self._annotations.write_due(dict(self._unannotated), self._annotate)
-        has_more = has_more or self._removals.write_due(self._due_removals(), self._remove)
+        has_more = has_more or self._annotations.attempt_due_writes(
+            dict(self._unannotated), self._write_annotation
+        )
+        has_more = has_more or self._removals.attempt_due_writes(
+            self._due_removals(), self._remove_or_list_documents
+        )
         self._log_errors()
         return has_more
 
@@ -290,7 +298,9 @@ class StatusWriter:
             or self._clock() >= self._heartbeat_due
             or self._heartbeats.error
         ):
-            self._heartbeats.write_due({self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat)
+            self._heartbeats.attempt_due_writes(
+                {self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat
+            )
 
     def _write_heartbeat(self, path: str) -> None:
         if self._stored_heartbeat.version:
@@ -319,7 +329,7 @@ class StatusWriter:
 
     # --- documents -------------------------------------------------------------------------------
 
-    def _wanted(self, key: str) -> _Document | None:
+    def _wanted_document(self, key: str) -> _Document | None:
         return self._projection.documents.get(key) or self._projection.pages.get(key)
 
     def _forget_documents(self) -> None:
@@ -335,7 +345,7 @@ class StatusWriter:
         return {key: pages[key] for key in outdated if key in pages}
 
     def _write_document(self, key: str) -> None:
-        wanted, path = self._wanted(key), self._folder + key
+        wanted, path = self._wanted_document(key), self._folder + key
         assert wanted  # noqa: S101 - only those are due
         copy = self._copies.get(key)
         # a write without an answer may have been carried out
@@ -358,16 +368,16 @@ class StatusWriter:
                 path, pack_as_string({"pages": document.pages, "rows": rows}), cas
             )
         data = asdict(document)
-        with suppress(TooManyStrings):  # plain if possible, for people and older readers
+        with suppress(JsonLimitExceeded):  # plain if possible, for people and older readers
             return self._store.write(path, data, cas)
         return self._store.write(path, pack_as_string(data), cas)
 
     def _due_removals(self) -> dict[str, object]:
         # A surplus page stays: the policy allows no deletion there, and readers ignore it.
-        obsolete = (key for key in self._copies.unwanted() if key.startswith(SECRETS))
+        obsolete = (key for key in self._copies.unwanted_keys() if key.startswith(SECRETS))
         return dict.fromkeys(obsolete if self._listed else [SECRETS])
 
-    def _remove(self, key: str) -> None:
+    def _remove_or_list_documents(self, key: str) -> None:
         if key != SECRETS:
             self._copies.put(key, CachedDocument())
             self._store.delete(self._folder + key)
@@ -375,12 +385,12 @@ class StatusWriter:
             return
         for name in self._store.names(self._folder + SECRETS):
             if not name.endswith("/"):
-                self._copies.note_existence(SECRETS + name)
+                self._copies.note_document_exists(SECRETS + name)
         self._listed = True
 
     # --- annotations -----------------------------------------------------------------------------
 
-    def _annotation(self, source: Source) -> str | None:
+    def _stored_annotation(self, source: Source) -> str | None:
         """Return a path's annotation from the last poll, or from our patch if that came later."""
         if source in self._patched:
             return self._patched[source][0]
@@ -388,9 +398,11 @@ class StatusWriter:
         annotations = document.annotations if isinstance(document, KvDocument) else ()
         return dict(annotations).get(self._annotation_key)
 
-    def _annotate(self, source: Source) -> None:
+    def _write_annotation(self, source: Source) -> None:
         text = self._projection.annotations[source]
-        Documents(self._session, source.mount).annotate(source.place, self._annotation_key, text)
+        KvDocumentStore(self._session, source.mount).annotate(
+            source.place, self._annotation_key, text
+        )
         self._patched[source] = text, self._clock()
         del self._unannotated[source]
 

@@ -17,7 +17,11 @@ from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.outage import describe_outage
 from bridge.report.status.aliases import with_aliases
-from bridge.report.status.origin import credential_json, leader_json, vault_data_origin_json
+from bridge.report.status.origin import (
+    leader_json,
+    own_credential_expiry_json,
+    vault_data_origin_json,
+)
 from bridge.report.status.table import status_json
 from bridge.report.vault_status.requests import requests_status
 
@@ -46,7 +50,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
     and no secret has a problem that needs an operator. A standby reports only about itself.
     """
     reasons = list(_unready_reasons(bridge_state))
-    notes = list(_notes(bridge_state.seen))
+    notes = list(_vault_error_notes(bridge_state.seen))
     if outage := bridge_state.vitals.outage:
         notes.append(describe_outage(outage))
     document = {
@@ -80,7 +84,7 @@ def status(bridge_state: BridgeState) -> HttpResponse:
         and leader_report.plan is not None
     ):
         leader = {"leader": leader_json(report.holder)}
-        credential = {"credential": credential_json(report.credential_ends)}
+        credential = {"credential": own_credential_expiry_json(report.credential_ends)}
         states = status_json(leader_report.plan.conditions)
         states |= instance_holds_json(leader_report.plan.holds)
         requests = None
@@ -126,28 +130,28 @@ def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
     elif bridge_state.cycle_error:
         yield bridge_state.cycle_error
     elif bridge_state.seen is not None:
-        if _is_first_read(bridge_state.seen):
+        if _awaits_first_vault_read(bridge_state.seen):
             yield "Vault has not been asked yet"
-        yield from failures(bridge_state.seen)
+        yield from problems_needing_operator(bridge_state.seen)
 
 
-def _is_first_read(report: CycleReport) -> bool:
+def _awaits_first_vault_read(report: CycleReport) -> bool:
     return report.world is not None and is_first_read_pending(report.world.vault)
 
 
-def _notes(report: CycleReport | None) -> Iterator[str]:
+def _vault_error_notes(report: CycleReport | None) -> Iterator[str]:
     """Yield Vault's error message, if any, as a note for the answer of the readiness probe.
 
     The bridge still counts as ready, because neither a restart nor another bridge would solve a
     problem of Vault.
     """
-    if report is not None and report.world is not None and not _is_first_read(report):
+    if report is not None and report.world is not None and not _awaits_first_vault_read(report):
         vault_error = vault_problem_message(report.world.vault)
         if vault_error:
             yield vault_error
 
 
-def failures(report: CycleReport) -> Iterator[str]:
+def problems_needing_operator(report: CycleReport) -> Iterator[str]:
     """Yield one message for each problem that needs an operator, without values or lease ids.
 
     Every failure is such a problem. So is every hold, unless it is a mere wait, an operator asked
@@ -166,3 +170,7 @@ def failures(report: CycleReport) -> Iterator[str]:
     for (secret, service_name, reason), message in messages.items():
         subject = " on ".join(filter(None, (secret or "all secrets", service_name)))
         yield f"{subject}: {message} ({reason})"
+
+
+# Former names, which are released.
+failures = problems_needing_operator

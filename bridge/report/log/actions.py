@@ -178,7 +178,7 @@ def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[
             is_rollback = action.reason == Reason.GOING_BACK
             service = action.service_name
             return tuple(
-                _swap_subject(swap, service, versions, is_rollback=is_rollback)
+                _subject_of_secret_swap(swap, service, versions, is_rollback=is_rollback)
                 for swap in action.swaps
             )
         case WakeUpdater():
@@ -229,7 +229,7 @@ def _service_name(service_id: str, view: SwarmView | None) -> str:
     return service.name if service else ""
 
 
-def _swap_subject(
+def _subject_of_secret_swap(
     swap: Swap, service: str, versions: Mapping[str, SecretVersion], *, is_rollback: bool
 ) -> ActionSubject:
     target = versions.get(swap.to_id)

@@ -72,7 +72,10 @@ def brief_formatter(
         quiet = line["level"] == "info" and not is_notable
         if quiet or event in hidden:
             return ""
-        text, secret = _sentence(event, line, kinds, configured or {}), str(line.get("secret", ""))
+        text, secret = (
+            _log_line_as_sentence(event, line, kinds, configured or {}),
+            str(line.get("secret", "")),
+        )
         is_repeat = bool(secret) and last_by_secret.get(secret) == text
         last_by_secret[secret] = text
         return "" if is_repeat else text
@@ -80,7 +83,7 @@ def brief_formatter(
     return write
 
 
-def _sentence(
+def _log_line_as_sentence(
     event: Event, line: Mapping[str, Any], kinds: Mapping[str, str], configured: _Configured
 ) -> str:
     subject = " on ".join(str(line[key]) for key in ("secret", "service") if line.get(key))

@@ -74,10 +74,10 @@ class StateLog:
         self._rotations = {c.name: c.rotation for c in plan.conditions if c.rotation}
         holds = {(h.secret, h.service, str(h.reason)): h for h in plan.holds if not h.waits}
         self._log_states(plan.conditions, {(secret, reason) for secret, _, reason in holds})
-        self._forget_removed(plan.conditions)
+        self._forget_removed_secrets(plan.conditions)
         self._log_warnings(plan.notices)
         new = [hold for key, hold in holds.items() if key not in self._held]
-        for group in _groups(new, lambda hold: str(hold.reason)):
+        for group in _grouped_by_key(new, lambda hold: str(hold.reason)):
             self._log_holds(group)
         refused = {(name, str(refusal.reason)) for name, refusal in plan.refusals.items()}
         # A refused request that is being retried keeps its hold until the retry has a result.
@@ -87,7 +87,7 @@ class StateLog:
 
     tell = log_changes  # released name
 
-    def _forget_removed(self, conditions: Collection[Condition]) -> None:
+    def _forget_removed_secrets(self, conditions: Collection[Condition]) -> None:
         """Drop the remembered state of secrets that no longer exist.
 
         Otherwise a tree whose paths come and go would leak memory.
@@ -99,9 +99,9 @@ class StateLog:
             self._states.pop(name, None)
 
     def _log_lifted_holds(self, lifted: Iterable[tuple[str, str, str]]) -> None:
-        for group in _groups(lifted, lambda key: key[2]):
+        for group in _grouped_by_key(lifted, lambda key: key[2]):
             reason = group[0][2]
-            if _is_summarized(reason, len(group)):
+            if _is_logged_as_one_summary(reason, len(group)):
                 self._log.info(Event.NO_LONGER_HELD, reason=reason, count=len(group))
                 continue
             for secret, service, _ in group:
@@ -117,9 +117,9 @@ class StateLog:
             (n.secret, n.service, str(n.reason)): n for n in notices if n.reason in _WARNINGS
         }
         new = [notice for key, notice in warnings.items() if key not in self._warned]
-        for group in _groups(new, lambda notice: str(notice.reason)):
+        for group in _grouped_by_key(new, lambda notice: str(notice.reason)):
             event, reason = _WARNINGS[group[0].reason], str(group[0].reason)
-            if _is_summarized(reason, len(group)):
+            if _is_logged_as_one_summary(reason, len(group)):
                 self._log.warning(event, reason=reason, count=len(group), message=group[0].message)
                 continue
             for notice in group:
@@ -129,7 +129,7 @@ class StateLog:
 
     def _log_holds(self, holds: list[Hold]) -> None:
         first, reason = holds[0], str(holds[0].reason)
-        if _is_summarized(reason, len(holds)):
+        if _is_logged_as_one_summary(reason, len(holds)):
             self._log.warning(Event.HELD, reason=reason, count=len(holds), message=first.message)
             return
         for hold in holds:
@@ -153,16 +153,16 @@ class StateLog:
             if self._states.get(condition.name) != state:
                 self._states[condition.name] = state
                 changed.append(condition)
-        for group in _groups(changed, lambda c: f"{c.state} {c.reason}"):
+        for group in _grouped_by_key(changed, lambda c: f"{c.state} {c.reason}"):
             if len(group) > MAX_SIMILAR_LINES:
                 fields = {"state": str(group[0].state), "reason": str(group[0].reason)}
                 self._log.info(Event.STATE, count=len(group), **fields)
                 continue
             for condition in group:
-                self._log.info(Event.STATE, **_fields(condition))
+                self._log.info(Event.STATE, **_condition_log_fields(condition))
 
 
-def _is_summarized(reason: str, count: int) -> bool:
+def _is_logged_as_one_summary(reason: str, count: int) -> bool:
     """Return whether ``count`` events with one reason are logged as a single summary line."""
     return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
 
@@ -172,11 +172,11 @@ def _is_held(condition: Condition, holds: Collection[tuple[str, str]]) -> bool:
     return (condition.name, reason) in holds or ("", reason) in holds
 
 
-def _groups(items: Iterable[_T], key: Callable[[_T], str]) -> list[list[_T]]:
+def _grouped_by_key(items: Iterable[_T], key: Callable[[_T], str]) -> list[list[_T]]:
     return [list(group) for _, group in groupby(sorted(items, key=key), key)]
 
 
-def _fields(condition: Condition) -> dict[str, object]:
+def _condition_log_fields(condition: Condition) -> dict[str, object]:
     fields: dict[str, object] = {
         "secret": condition.name,
         "state": str(condition.state),

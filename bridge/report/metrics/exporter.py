@@ -47,7 +47,13 @@ from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.http.probes import readyz
 from bridge.report.metrics import definitions as names
 from bridge.report.metrics.definitions import Metric
-from bridge.report.metrics.states import Lag, gauge, outage_gauges, state_metrics, vault_metrics
+from bridge.report.metrics.states import (
+    RotationLag,
+    gauge,
+    outage_gauges,
+    state_metrics,
+    vault_metrics,
+)
 from bridge.runtime.counters import ENGINE, NOTIFICATIONS, VAULT, Counters
 
 PROMETHEUS_TEXT = "text/plain; version=0.0.4; charset=utf-8"
@@ -88,7 +94,7 @@ class Metrics:
         for stage in names.STAGES:
             self._rotation_lag.labels(stage)
         self._rotating: dict[str, tuple[str, float]] = {}
-        self._lags: dict[str, Lag] = {}
+        self._lags: dict[str, RotationLag] = {}
         self._last_cycle_at = 0.0
         self._leader_cache: dict[str, tuple[CycleReport, bytes]] = {}
 
@@ -102,14 +108,14 @@ class Metrics:
         for outcome in report.outcomes:
             self._actions.labels(action_name(outcome.action), str(outcome.result)).inc()
             if outcome.result == Result.DONE:
-                self._count_completed(outcome, report)
+                self._count_completed_action(outcome, report)
         if report.leads:
             self._track_rotations(report)
         elif not report.trouble:
             self._rotating.clear()
             self._lags.clear()
 
-    def _count_completed(self, outcome: Outcome, report: CycleReport) -> None:
+    def _count_completed_action(self, outcome: Outcome, report: CycleReport) -> None:
         """Update the metrics on rollouts and on the delay of rotations for a completed action.
 
         The delay counts from when Vault created the version. It is not recorded for a Docker secret
@@ -120,21 +126,21 @@ class Metrics:
                 created = parse_nanoseconds(create.identity.created) / 1e9
                 instance = create.labels.get(INSTANCE, "")
                 rotation = rotation_name(instance, create.secret, create.identity)
-                self._lags[create.secret] = Lag(rotation, {})
+                self._lags[create.secret] = RotationLag(rotation, {})
                 self._rotating[create.secret] = create.docker_name, created
                 lag = max(0.0, report.at - created)
-                self._rotation_lag.labels(names.MIRRORED).observe(lag, _exemplar(rotation))
+                self._rotation_lag.labels(names.MIRRORED).observe(lag, _exemplar_labels(rotation))
             case RollService() as roll:
                 is_rollback = roll.reason == Reason.GOING_BACK
                 self._rolls.labels(names.WENT_BACK if is_rollback else names.BEGUN).inc()
             case Annotate(log_event=Event.CONVERGED) as note:
-                exemplar = _exemplar_of(note, report)
-                for seconds in note.durations:
+                exemplar = _exemplar_labels_of_action(note, report)
+                for seconds in note.completed_rollout_seconds:
                     self._rolls.labels(names.CONVERGED).inc(1, exemplar)
                     self._roll_seconds.observe(seconds, exemplar)
             case Annotate(reason=Reason.ROLL_FAILED) as note:
                 self._rolls.labels(names.FAILED).inc(
-                    note.quarantine_count, _exemplar_of(note, report)
+                    note.quarantine_count, _exemplar_labels_of_action(note, report)
                 )
             case _:
                 pass
@@ -157,20 +163,20 @@ class Metrics:
                 continue
             if ids.get(docker_name) not in running:
                 continue
-            self._record_stage(name, names.FIRST_TASK, report.at - created)
+            self._record_rotation_stage(name, names.FIRST_TASK, report.at - created)
             services = condition.services
             runs_newest = condition.versions[-1:] == (condition.running_version,)
             if runs_newest and all(s.state == State.SYNCED for s in services):
-                self._record_stage(name, names.LAST_TASK, report.at - created)
+                self._record_rotation_stage(name, names.LAST_TASK, report.at - created)
                 del self._rotating[name]
 
-    def _record_stage(self, name: str, stage: str, seconds: float) -> None:
+    def _record_rotation_stage(self, name: str, stage: str, seconds: float) -> None:
         lag = self._lags[name]
         if stage not in lag.seconds:
             seconds = max(0.0, seconds)
             # Replace instead of mutating: a scrape may be reading the old value in its thread.
-            self._lags[name] = Lag(lag.rotation, {**lag.seconds, stage: seconds})
-            self._rotation_lag.labels(stage).observe(seconds, _exemplar(lag.rotation))
+            self._lags[name] = RotationLag(lag.rotation, {**lag.seconds, stage: seconds})
+            self._rotation_lag.labels(stage).observe(seconds, _exemplar_labels(lag.rotation))
 
     # --- answering scrapes -----------------------------------------------------------------------
 
@@ -179,8 +185,8 @@ class Metrics:
         content_type = (
             OPEN_METRICS if "application/openmetrics-text" in known.accept else PROMETHEUS_TEXT
         )
-        counters = _exposition(self._registry.collect(), content_type)
-        own_metrics = _exposition(self._own_metrics(known), content_type)
+        counters = _serialize_metrics(self._registry.collect(), content_type)
+        own_metrics = _serialize_metrics(self._own_metrics(known), content_type)
         trailer = _EOF if content_type == OPEN_METRICS else b""
         return HttpResponse(
             200,
@@ -196,7 +202,7 @@ class Metrics:
         """
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.
-            return _exposition(outage_gauges(outage), content_type)
+            return _serialize_metrics(outage_gauges(outage), content_type)
         leader_report = bridge_state.seen
         cycle_error = bridge_state.report is not None and bridge_state.report.trouble
         if leader_report is None or (
@@ -210,7 +216,7 @@ class Metrics:
                 *vault_metrics(bridge_state, leader_report),
                 *state_metrics(bridge_state, leader_report, dict(self._lags)),
             ]
-            text = _exposition(families, content_type)
+            text = _serialize_metrics(families, content_type)
             self._leader_cache[content_type] = leader_report, text
         return text
 
@@ -235,7 +241,7 @@ class Metrics:
 
 
 @dataclass(frozen=True, slots=True)
-class _Families:
+class _MetricFamilyRegistry:
     """A minimal Prometheus registry that hands already built metrics to ``generate_latest``."""
 
     families: Iterable[Any]
@@ -244,16 +250,16 @@ class _Families:
         return self.families
 
 
-def _exposition(families: Iterable[Any], content_type: str) -> bytes:
+def _serialize_metrics(families: Iterable[Any], content_type: str) -> bytes:
     """Serialize metrics for a scrape, without the ``# EOF`` line that ends OpenMetrics text."""
-    registry = _Families(families)
+    registry = _MetricFamilyRegistry(families)
     if content_type == OPEN_METRICS:
         text: bytes = openmetrics.generate_latest(registry)  # type: ignore[no-untyped-call]
         return text.removesuffix(_EOF)
     return generate_latest(registry)
 
 
-def _exemplar(rotation: str) -> dict[str, str]:
+def _exemplar_labels(rotation: str) -> dict[str, str]:
     """Return the labels of a Prometheus exemplar, which name the rotation that was measured.
 
     The log and the evidence use the same name for the rotation.
@@ -261,9 +267,9 @@ def _exemplar(rotation: str) -> dict[str, str]:
     return {"rotation": rotation}
 
 
-def _exemplar_of(note: Annotate, report: CycleReport) -> dict[str, str] | None:
+def _exemplar_labels_of_action(note: Annotate, report: CycleReport) -> dict[str, str] | None:
     version = report.world.swarm.version_by_id.get(note.secret_id) if report.world else None
-    return _exemplar(version.rotation) if version else None
+    return _exemplar_labels(version.rotation) if version else None
 
 
 def _counter(metric: Metric, registry: CollectorRegistry) -> Counter:

@@ -23,7 +23,7 @@ from bridge.report.metrics.definitions import Metric
 
 
 @dataclass(frozen=True, slots=True)
-class Lag:
+class RotationLag:
     """How long after its creation in Vault a version reached each stage of its rotation.
 
     The stages are: on its first task, and on all tasks. Only those that this process has measured
@@ -38,7 +38,7 @@ class Lag:
     seconds: Mapping[str, float]
 
 
-Lags = Mapping[str, Lag]
+Lags = Mapping[str, RotationLag]
 """Lags by secret name."""
 
 
@@ -66,7 +66,7 @@ def state_metrics(
     plan, world = report.plan, report.world
     if plan is None or world is None:
         return
-    unmapped = sum(map(_is_unmapped, plan.conditions))
+    unmapped = sum(map(_is_unconfigured_secret, plan.conditions))
     conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
     yield gauge(names.UNMAPPED, ((), unmapped))
     audit = world.swarm.audit
@@ -89,13 +89,14 @@ def state_metrics(
     yield gauge(names.HOLDS, *held.items())
     yield from _version_gauges(conditions)
     yield gauge(
-        names.LAG, *_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags)
+        names.LAG,
+        *_rotation_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags),
     )
     yield from _lease_gauges(conditions)
-    yield _unchecked_gauge(bridge_state, conditions)
+    yield _unchecked_credentials_gauge(bridge_state, conditions)
 
 
-def _is_unmapped(condition: Condition) -> bool:
+def _is_unconfigured_secret(condition: Condition) -> bool:
     if condition.reason == Reason.HAND_MADE_IN_USE:
         return not condition.kind  # only a configured secret has a source type
     return not NOT_CONFIGURED.isdisjoint((condition.reason, condition.cause))
@@ -110,7 +111,7 @@ def _failure_gauges(
     yield gauge(names.DOWN_AFTER_UPDATE, *((labels, 1) for labels in down))
 
 
-def _unchecked_gauge(
+def _unchecked_credentials_gauge(
     bridge_state: BridgeState, conditions: tuple[Condition, ...]
 ) -> GaugeMetricFamily:
     prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
@@ -136,7 +137,7 @@ def _version_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFa
     yield gauge(names.OVERDUE_AT, *(((c.name,), c.overdue_at) for c in aged))
 
 
-def _lag_samples(
+def _rotation_lag_samples(
     instance: str, swarm: SwarmView, conditions: tuple[Condition, ...], lags: Lags
 ) -> Iterator[tuple[tuple[str, ...], float]]:
     """Yield for each secret how many seconds its current version took to reach each stage.
@@ -224,5 +225,6 @@ def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[Ga
 
 
 # Former names, which are released.
+Lag = RotationLag
 states = state_metrics
 servers = vault_metrics

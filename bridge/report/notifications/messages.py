@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step, without_lease_ids
 from bridge.report.notifications.problems import SWARM_UNAVAILABLE, CycleFacts, ProblemSubject
@@ -40,7 +40,9 @@ def problem_message(
         descriptions: The problem's description for each affected secret or service.
         since: When the first problem began, seconds since the epoch.
     """
-    lines = _lines({_subject_name(subject): text for subject, text in descriptions.items()})
+    lines = _description_lines(
+        {_subject_name(subject): text for subject, text in descriptions.items()}
+    )
     lines += [facts.first_end] if facts.first_end and cause in VAULT_UNAVAILABLE else []
     footer = [
         "",
@@ -71,7 +73,7 @@ def recovery_message(
         for subject, reasons in causes.items()
     }
     all_reasons = sorted({reason for reasons in causes.values() for reason in reasons})
-    lines = _lines(descriptions) or ["The remaining problems are resolved."]
+    lines = _description_lines(descriptions) or ["The remaining problems are resolved."]
     if unresolved:
         lines.append(f"Not resolved: {_name_list(sorted({_subject_name(s) for s in unresolved}))}")
     lines += ["", f"At {timestamp(at)}."]
@@ -88,13 +90,13 @@ def event_message(
     Args:
         descriptions: The event's description by secret name.
     """
-    lines = [*_lines(descriptions), "", f"At {timestamp(at)}."]
+    lines = [*_description_lines(descriptions), "", f"At {timestamp(at)}."]
     title_cause = "" if event == Topic.ROTATED else cause
     message = _message(event, list(descriptions), title_cause, lines, instance)
     return replace(message, for_pagers=event != Topic.ROTATED)
 
 
-def trial_message(instance: str) -> Message:
+def notification_test_message(instance: str) -> Message:
     """Return the message of ``vault-bridge notify --test``."""
     title = f"Test [vault-bridge {instance}]"
     body = "Sent by `vault-bridge notify --test`: messages of this bridge arrive here."
@@ -120,7 +122,7 @@ def _secret_name(secret: str) -> str:
     return secret or "all secrets"
 
 
-def _lines(descriptions: Mapping[str, str]) -> list[str]:
+def _description_lines(descriptions: Mapping[str, str]) -> list[str]:
     """Return a line for each secret or service with its description, up to ``MAX_LINES``.
 
     If several all have the same description, return that description and one line with their names.
@@ -148,13 +150,18 @@ def _remedy_lines(
     services = {subject.service for subject in subjects}
     service = services.pop() if len(services) == 1 else ""
     name = secrets[0] if len(secrets) == 1 and secrets[0] else "NAME"
-    steps = ((_step(Reason(cause), secret, name, service, facts), secret) for secret in secrets)
-    for step, names in grouped(steps).items():
+    steps = (
+        (_advice_for_problem(Reason(cause), secret, name, service, facts), secret)
+        for secret in secrets
+    )
+    for step, names in group_by_key(steps).items():
         if step:
             yield f"To do{f' for {_name_list(names)}' if len(names) < len(secrets) else ''}: {step}"
 
 
-def _step(reason: Reason, secret: str, name: str, service: str, facts: CycleFacts) -> str:
+def _advice_for_problem(
+    reason: Reason, secret: str, name: str, service: str, facts: CycleFacts
+) -> str:
     """Return the advice for a notification about one secret's problem.
 
     If ``reason`` is the reason or cause of the secret's condition, the advice is the "To do" text
@@ -180,4 +187,4 @@ def _closing_hint(cause: str) -> str:
 troubled = problem_message
 recovered = recovery_message
 happened = event_message
-trial = trial_message
+trial = notification_test_message

@@ -146,7 +146,7 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     for condition in report.plan.conditions:
         problems.update(_service_problems(condition))
         problems.update(_overdue_problems(condition))
-    for problem, description in _hold_problems(report.plan, problems):
+    for problem, description in _problems_from_holds(report.plan, problems):
         problems.setdefault(problem, description)
     problems.update(_stale_deploy_problems(report.plan))  # last, so that a warning hides no hold
     return problems
@@ -175,7 +175,9 @@ def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, st
     return problems
 
 
-def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Problem, str], ...]:
+def _problems_from_holds(
+    plan: Plan, failed: Collection[Problem]
+) -> tuple[tuple[Problem, str], ...]:
     """Return a problem and its message for each hold that needs an operator.
 
     Warnings that a lease is in danger are included too. A hold is left out if it only results from
@@ -186,7 +188,7 @@ def _hold_problems(plan: Plan, failed: Collection[Problem]) -> tuple[tuple[Probl
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
     dangers = (n for n in plan.notices if n.reason in _NOTICES_OF_DANGER)
-    return tuple((_hold_problem(hold, many=many), hold.message) for hold in (*holds, *dangers))
+    return tuple((_problem_from_hold(hold, many=many), hold.message) for hold in (*holds, *dangers))
 
 
 def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:
@@ -234,7 +236,7 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
     return bool(hold.service) and (hold.secret, hold.service) in failing
 
 
-def _hold_problem(hold: Hold, *, many: bool) -> Problem:
+def _problem_from_hold(hold: Hold, *, many: bool) -> Problem:
     event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
     if hold.reason == Reason.RELEASE_ROLLED_BACK:
         event = Topic.FAILED  # the service's team wrongly believes that its release is live

@@ -32,7 +32,7 @@ from dataclasses import dataclass, field, replace
 
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.reasons import Reason
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.report.notifications.messages import event_message, problem_message, recovery_message
 from bridge.report.notifications.problems import (
     SWARM_UNAVAILABLE,
@@ -82,7 +82,7 @@ def messages_of(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
-    former = _activated_by_outage(_clamp_times(former, facts.at), facts)
+    former = _start_notifying_in_outage(_clamp_times(former, facts.at), facts)
     problems: Mapping[Problem, str] = facts.troubles
     rolling: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
@@ -98,10 +98,12 @@ def messages_of(
     problems = {p: text for p, text in problems.items() if receiver.concerns(p.place.secret)}
     state = _record_problems(receiver, former, problems, facts.at)
     if former.began is None:
-        return (), _as_new_leader(receiver, state, facts)
+        return (), _with_inherited_problems(receiver, state, facts)
     new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
-    state = replace(state, happened=_without_repeats((*state.happened, *new)))
-    state = _record_resolved(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
+    state = replace(state, happened=_without_repeated_events((*state.happened, *new)))
+    state = _record_resolved_problems(
+        state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at
+    )
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
         notified, state = step(receiver, state, facts)
@@ -113,7 +115,9 @@ def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
     return {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
 
 
-def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) -> ReceiverState:
+def _with_inherited_problems(
+    receiver: Receiver, state: ReceiverState, facts: CycleFacts
+) -> ReceiverState:
     """Return the receiver's state for a process that has just become the leader.
 
     All current problems are marked as inherited, since the previous leader may have reported them
@@ -128,7 +132,7 @@ def _as_new_leader(receiver: Receiver, state: ReceiverState, facts: CycleFacts) 
     return replace(state, old=frozenset(inherited))
 
 
-def _activated_by_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
+def _start_notifying_in_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
     """Let a standby notify like a leader during an outage of the swarm.
 
     There may be no leader left to report the outage.
@@ -159,7 +163,7 @@ def _clamp_times(state: ReceiverState, at: float) -> ReceiverState:
     )
 
 
-def _without_repeats(happened: Iterable[OneOffEvent]) -> tuple[OneOffEvent, ...]:
+def _without_repeated_events(happened: Iterable[OneOffEvent]) -> tuple[OneOffEvent, ...]:
     """Keep only the latest event of each topic and secret, which bounds the backlog."""
     latest = {
         (one_off_event.event, one_off_event.secret): one_off_event for one_off_event in happened
@@ -195,7 +199,9 @@ def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
     return event != Topic.HELD and event in receiver.events
 
 
-def _record_resolved(state: ReceiverState, rolling: Collection[str], at: float) -> ReceiverState:
+def _record_resolved_problems(
+    state: ReceiverState, rolling: Collection[str], at: float
+) -> ReceiverState:
     """Record the time at which each secret or service with a reported problem has recovered.
 
     A secret in ``rolling`` is still being rolled out, and does not count as recovered yet, unless
@@ -224,14 +230,18 @@ def _notify_problems(
     at = facts.at
     notified, sent = set(state.told), dict(state.sent)
     unreported = sorted(state.since.keys() - state.told)
-    for (event, cause), group in grouped(((p.place.event, p.cause), p) for p in unreported).items():
-        if event not in receiver.events or not any(_is_due(receiver, state, p, at) for p in group):
+    for (event, cause), group in group_by_key(
+        ((p.place.event, p.cause), p) for p in unreported
+    ).items():
+        if event not in receiver.events or not any(
+            _is_notification_due(receiver, state, p, at) for p in group
+        ):
             continue
         reported = {(p.place.event, p.cause) for p in state.told & state.since.keys()}
         if group[0].affects_all_secrets and (event, cause) in reported:
             notified.update(group)  # the outage is reported already
             continue
-        if _is_too_soon(receiver, sent, (event, cause), at):
+        if _is_within_min_interval(receiver, sent, (event, cause), at):
             continue
         since = min(state.since[problem] for problem in group)
         descriptions = {problem.place: state.words[problem] for problem in group}
@@ -241,14 +251,16 @@ def _notify_problems(
     return messages, replace(state, told=frozenset(notified), sent=sent)
 
 
-def _is_due(receiver: Receiver, state: ReceiverState, problem: Problem, at: float) -> bool:
+def _is_notification_due(
+    receiver: Receiver, state: ReceiverState, problem: Problem, at: float
+) -> bool:
     if problem.cause == Reason.LEASE_ENDING:
         return True  # a deploy may have caused it, or the previous leader never saw it
     waits = problem.place.event == Topic.HELD or problem in state.old
     return at - state.since[problem] >= (receiver.held_after if waits else 0.0)
 
 
-def _is_too_soon(
+def _is_within_min_interval(
     receiver: Receiver, sent: Mapping[_Group, float], group: _Group, at: float
 ) -> bool:
     return group in sent and at - sent[group] < receiver.min_interval
@@ -291,7 +303,7 @@ def _due_recoveries(
     receiver: Receiver, state: ReceiverState, at: float
 ) -> dict[ProblemSubject, tuple[str, ...]]:
     """Return the recoveries that are due to be reported, each with its former causes."""
-    reported = grouped((problem.place, problem) for problem in sorted(state.told))
+    reported = group_by_key((problem.place, problem) for problem in sorted(state.told))
     ongoing = {(problem.place.event, problem.cause) for problem in state.since}
     causes: dict[ProblemSubject, tuple[str, ...]] = {}
     for subject, since in sorted(state.over.items()):
@@ -308,20 +320,22 @@ def _notify_one_off_events(
     messages: list[Message] = []
     waiting: list[OneOffEvent] = []
     sent = dict(state.sent)
-    groups = grouped(((h.event, h.cause), h) for h in state.happened)
+    groups = group_by_key(((h.event, h.cause), h) for h in state.happened)
     for (event, cause), group in groups.items():
-        if _is_too_soon(receiver, sent, (event, cause), facts.at):
+        if _is_within_min_interval(receiver, sent, (event, cause), facts.at):
             waiting += group
             continue
         descriptions = {one_off_event.secret: one_off_event.words for one_off_event in group}
         messages.append(event_message(event, cause, descriptions, facts.at, facts.instance))
         sent[event, cause] = facts.at
         if event == Topic.LEASE_DANGER:
-            state = _with_incidents(state, group)
+            state = _with_events_as_open_problems(state, group)
     return messages, replace(state, happened=tuple(waiting), sent=sent)
 
 
-def _with_incidents(state: ReceiverState, one_off_events: Iterable[OneOffEvent]) -> ReceiverState:
+def _with_events_as_open_problems(
+    state: ReceiverState, one_off_events: Iterable[OneOffEvent]
+) -> ReceiverState:
     """Record one-off events as if they were reported problems.
 
     The receiver then gets a *recovered* message for them later, as it does for lasting problems.

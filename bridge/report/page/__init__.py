@@ -17,7 +17,7 @@ from urllib.parse import parse_qs
 from bridge import __version__
 from bridge.report.http.answers import BridgeState
 from bridge.report.page.rows import RowContext, details_of, rows_of
-from bridge.report.page.summary import banners, bridge_facts, headline, reason_counts
+from bridge.report.page.summary import banners, bridge_status_lines, headline, reason_counts
 from bridge.report.page.view import Attention, PageView, Query, ReasonCount, Row, Section, Severity
 
 ALL_DETAILS = 40
@@ -46,7 +46,9 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     )
     rows = rows_of(conditions.values(), context) if context else []
     rows.sort(key=lambda row: row.symbol.rank)
-    shown = [row for row in matching(rows, query) if query.standing in (None, row.standing)]
+    shown = [
+        row for row in rows_matching_search(rows, query) if query.standing in (None, row.standing)
+    ]
     all_details = len(shown) <= ALL_DETAILS
     if context:
         shown = [
@@ -66,7 +68,7 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
         banners=tuple(
             sorted(banners(bridge_state), key=lambda banner: banner.tone != Severity.BAD)
         ),
-        facts=tuple(bridge_facts(bridge_state)),
+        facts=tuple(bridge_status_lines(bridge_state)),
         sections=tuple(_section(standing, rows, shown) for standing in Attention),
         total=len(rows),
         query=query,
@@ -108,7 +110,11 @@ def read_query(text: str) -> Query:
     )
 
 
-def matching(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
+def rows_matching_search(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
     """Return the rows that contain every search word of the query, whatever their section."""
     words = query.text.lower().split()
     return tuple(row for row in rows if all(word in row.search_text for word in words))
+
+
+# Former names, which are released.
+matching = rows_matching_search

@@ -18,7 +18,11 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
-from bridge.report.page.states import has_no_plain_phrase, plain_reason, plain_state
+from bridge.report.page.states import (
+    has_no_plain_phrase,
+    reason_in_plain_words,
+    state_in_plain_words,
+)
 from bridge.report.page.times import (
     ago,
     exact_time,
@@ -27,7 +31,7 @@ from bridge.report.page.times import (
     two_unit_duration,
 )
 from bridge.report.page.view import PageView, service_symbol
-from bridge.report.status.table import lease_step_reason, other_limits
+from bridge.report.status.table import max_ttl_and_custody_expiries, why_next_lease_action_is_due
 
 REFRESH_SECONDS = 5
 """Seconds after which the page refreshes itself."""
@@ -44,8 +48,8 @@ def render_page(view: PageView) -> str:
     """Return the status page as HTML, with every text of the view escaped."""
     return _template().render(
         page=view,
-        style=Markup(_resource("page.css")),  # noqa: S704 - our own file
-        script=Markup(_resource("page.js")),  # noqa: S704 - our own file
+        style=Markup(_read_package_file("page.css")),  # noqa: S704 - our own file
+        script=Markup(_read_package_file("page.js")),  # noqa: S704 - our own file
         every=REFRESH_SECONDS,
     )
 
@@ -55,8 +59,8 @@ def headers() -> Mapping[str, str]:
     """Return the page's security headers, which allow only the page's own style and script."""
     policy = (
         "default-src 'none'",
-        f"style-src '{_hash(_resource('page.css'))}'",
-        f"script-src '{_hash(_resource('page.js'))}'",
+        f"style-src '{_csp_hash(_read_package_file('page.css'))}'",
+        f"script-src '{_csp_hash(_read_package_file('page.js'))}'",
         "connect-src 'self'",
         "img-src data:",
         "form-action 'self'",
@@ -71,20 +75,20 @@ def headers() -> Mapping[str, str]:
     }
 
 
-def _hash(text: str) -> str:
+def _csp_hash(text: str) -> str:
     return f"sha256-{b64encode(hashlib.sha256(text.encode()).digest()).decode()}"
 
 
 @cache
-def _resource(name: str) -> str:
+def _read_package_file(name: str) -> str:
     """Return the text of a file in this package, without leading and trailing white space."""
     text = resources.files("bridge.report.page").joinpath(name).read_text(encoding="utf-8")
     return text.strip()
 
 
-def _unindented(name: str) -> str:
+def _read_unindented_template(name: str) -> str:
     """Read a template and remove its indentation, which would otherwise enlarge every row."""
-    return re.sub(r"^ +", "", _resource(name), flags=re.MULTILINE)
+    return re.sub(r"^ +", "", _read_package_file(name), flags=re.MULTILINE)
 
 
 @cache
@@ -94,20 +98,20 @@ def _template() -> Template:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        loader=FunctionLoader(_unindented),
+        loader=FunctionLoader(_read_unindented_template),
     )
     environment.filters |= {
         "ago": ago,
-        "cause_of_step": lease_step_reason,
-        "code": _mark_code,
-        "data_url": _for_data_url,
+        "cause_of_step": why_next_lease_action_is_due,
+        "code": _backticks_to_code_tags,
+        "data_url": _quote_for_data_url,
         "exact": exact_time,
         "iso": timestamp,
         "needs_lookup": has_no_plain_phrase,
-        "other_limits": other_limits,
+        "other_limits": max_ttl_and_custody_expiries,
         "plain": translate_engine_phrases,
-        "plain_reason": plain_reason,
-        "plain_state": plain_state,
+        "plain_reason": reason_in_plain_words,
+        "plain_state": state_in_plain_words,
         "service_look": service_symbol,
         "short": short_duration,
         "short_name": short_name,
@@ -118,11 +122,11 @@ def _template() -> Template:
     return environment.get_template("page.html.j2")
 
 
-def _for_data_url(markup: str) -> str:
+def _quote_for_data_url(markup: str) -> str:
     return quote(" ".join(markup.split()), safe=" '/:=")
 
 
-def _mark_code(text: str) -> Markup:
+def _backticks_to_code_tags(text: str) -> Markup:
     """Escape a text, and mark the parts between backticks as code."""
     return Markup(re.sub(r"`([^`]+)`", r"<code>\1</code>", str(escape(text))))  # noqa: S704
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf, log1p
 
-from bridge.model.stored.history import Span, VersionHistory, without_adoption_marks
+from bridge.model.stored.history import TimeSpan, VersionHistory, without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none
 from bridge.model.vault.view import writer_of
@@ -19,7 +19,14 @@ from bridge.model.versions.overlap import LiveVersions, overlaps
 from bridge.model.versions.source import Identity, Source
 from bridge.model.versions.version_name import short_name
 from bridge.report.page.times import ago, two_unit_duration
-from bridge.report.page.view import Lane, OverlapBand, Rotation, Segment, Tick, Timeline
+from bridge.report.page.view import (
+    OverlapBand,
+    Rotation,
+    Timeline,
+    TimelineLane,
+    TimelineSegment,
+    TimelineTick,
+)
 
 MAX_ROTATIONS_SHOWN = 6
 """Maximum number of rotations shown for one secret."""
@@ -35,16 +42,16 @@ def rotations_of(
         paths: Vault's document for each path that was read.
         in_use: Ids of the Docker secrets that tasks have.
     """
-    versions = without_adoption_marks(versions)
-    steps = _live_version_changes(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
-    overlap = {window.rotation: Span(window.begin, window.end) for window in overlaps(steps)}
+    versions = without_quarantines_from_adoption(versions)
+    steps = _versions_in_use_over_time(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
+    overlap = {window.rotation: TimeSpan(window.begin, window.end) for window in overlaps(steps)}
     return tuple(
-        _rotation(version, overlap.get(version.id), _written_by(version.identity, paths))
+        _rotation(version, overlap.get(version.id), _writer_name(version.identity, paths))
         for version in versions[:MAX_ROTATIONS_SHOWN]
     )
 
 
-def _live_version_changes(
+def _versions_in_use_over_time(
     versions: Sequence[SecretVersion], in_use: Collection[str]
 ) -> Iterator[LiveVersions]:
     """Yield the set of versions in use, for each time at which that set changed, oldest first.
@@ -66,7 +73,7 @@ def _live_version_changes(
         yield LiveVersions(at, live, versions[max(live, default=0)].id, starts.get(at))
 
 
-def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rotation:
+def _rotation(version: SecretVersion, overlap: TimeSpan | None, writer: str) -> Rotation:
     history = VersionHistory(version)
     return Rotation(
         version=version.identity.version,
@@ -86,7 +93,7 @@ def _rotation(version: SecretVersion, overlap: Span | None, writer: str) -> Rota
     )
 
 
-def _written_by(identity: Identity, paths: Mapping[Source, object]) -> str:
+def _writer_name(identity: Identity, paths: Mapping[Source, object]) -> str:
     """Return who wrote a KV version; empty if unknown."""
     document = paths.get(identity.source)
     kv_version = (
@@ -125,22 +132,24 @@ def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
     if not rotations:
         return None
     times = sorted(
-        {time for rotation in rotations for time in _times(rotation) if time < now} | {now}
+        {time for rotation in rotations for time in _event_times(rotation) if time < now} | {now}
     )
-    longest = max(len(_label(rotation)) for rotation in rotations)
-    axis = _axis(times, left=max(_LEFT, _LETTER_WIDTH * (longest + 1)))
-    lanes = tuple(_lane(rotation, index, axis, now) for index, rotation in enumerate(rotations))
+    longest = max(len(_lane_label(rotation)) for rotation in rotations)
+    axis = _time_axis(times, left=max(_LEFT, _LETTER_WIDTH * (longest + 1)))
+    lanes = tuple(
+        _timeline_lane(rotation, index, axis, now) for index, rotation in enumerate(rotations)
+    )
     bands = tuple(
-        _band(rotation.both, index, axis, now)
+        _overlap_band(rotation.both, index, axis, now)
         for index, rotation in enumerate(rotations)
         if rotation.both
     )
     bottom = _TOP + _LANE_HEIGHT * len(lanes)
     creations = sorted({rotation.created for rotation in rotations if rotation.created < now})
-    return Timeline(WIDTH, bottom + 18.0, lanes, bands, _ticks(creations, axis, now))
+    return Timeline(WIDTH, bottom + 18.0, lanes, bands, _time_axis_ticks(creations, axis, now))
 
 
-def _times(rotation: Rotation) -> list[float]:
+def _event_times(rotation: Rotation) -> list[float]:
     milestones = (
         rotation.created,
         rotation.mirrored,
@@ -153,13 +162,13 @@ def _times(rotation: Rotation) -> list[float]:
     return [time for time in (*milestones, *bounds) if time]
 
 
-def _label(rotation: Rotation) -> str:
+def _lane_label(rotation: Rotation) -> str:
     name = short_name(rotation.name, rotation.version)
     # The names of a secret's versions differ at the end.
     return name if len(name) <= _LONGEST_LABEL else f"…{name[1 - _LONGEST_LABEL :]}"
 
 
-def _axis(times: Sequence[float], left: float) -> Axis:
+def _time_axis(times: Sequence[float], left: float) -> Axis:
     """Return a function that maps a time to its x coordinate."""
     steps = [max(_MIN_STEP, log1p(later - sooner)) for sooner, later in pairwise(times)]
     total = sum(steps)
@@ -171,22 +180,22 @@ def _axis(times: Sequence[float], left: float) -> Axis:
     return lambda time: positions.get(time, _RIGHT)
 
 
-def _lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Lane:
+def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> TimelineLane:
     """Return a version's row in the timeline, with a bar for each phase: created, rolling, good."""
     last = rotation.ended or now
     rolled = rotation.begun or rotation.good or last
     good = rotation.good or last
     parts = ((rotation.created, rolled, "made"), (rolled, good, "rolled"), (good, last, "kept"))
     segments = tuple(
-        Segment(axis(since), round(axis(until) - axis(since), 1), css_class)
+        TimelineSegment(axis(since), round(axis(until) - axis(since), 1), css_class)
         for since, until, css_class in parts
         if axis(until) > axis(since)
     )
     y = _TOP + _LANE_HEIGHT * index + (_LANE_HEIGHT - _BAR_HEIGHT) / 2
-    return Lane(rotation.version, y, segments, rotation.aside, _label(rotation))
+    return TimelineLane(rotation.version, y, segments, rotation.aside, _lane_label(rotation))
 
 
-def _band(overlap: Span, index: int, axis: Axis, now: float) -> OverlapBand:
+def _overlap_band(overlap: TimeSpan, index: int, axis: Axis, now: float) -> OverlapBand:
     """Return the timeline's box for a period in which two versions were both valid or in use.
 
     The box covers the row of the newer version, at ``index``, and that of the older one below it.
@@ -201,17 +210,19 @@ def _band(overlap: Span, index: int, axis: Axis, now: float) -> OverlapBand:
     )
 
 
-def _ticks(creations: Sequence[float], axis: Axis, now: float) -> tuple[Tick, ...]:
+def _time_axis_ticks(
+    creations: Sequence[float], axis: Axis, now: float
+) -> tuple[TimelineTick, ...]:
     """Return the labels of the time axis: "now", and the times at which versions were created.
 
     They are placed from right to left, and a label that would overlap its neighbour is skipped.
     """
-    ticks = [Tick(_RIGHT, "now", "end")]
+    ticks = [TimelineTick(_RIGHT, "now", "end")]
     for time in reversed(creations):
         x = axis(time)
         room = _TICK_WIDTH if len(ticks) > 1 else _TICK_WIDTH * 0.6
         if ticks[-1].x - x >= room:
             ticks.append(
-                Tick(round(x, 1), ago(now - time), "middle" if x > _LEFT + 20 else "start")
+                TimelineTick(round(x, 1), ago(now - time), "middle" if x > _LEFT + 20 else "start")
             )
     return tuple(ticks)

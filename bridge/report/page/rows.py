@@ -12,7 +12,7 @@ from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCond
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
 from bridge.model.reporting.vitals import vault_problem_message
-from bridge.model.stored.history import VersionHistory, without_adoption_marks
+from bridge.model.stored.history import VersionHistory, without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import parse_seconds
@@ -24,16 +24,16 @@ from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
     Attention,
-    Details,
     LifetimeBar,
     Row,
+    SecretDetails,
     ServiceDetails,
     TaskCount,
     service_symbol,
 )
 from bridge.report.status.aliases import alias_lines
-from bridge.report.status.marks import marks_of
-from bridge.report.status.table import still_needed_lines
+from bridge.report.status.marks import stored_notes_of
+from bridge.report.status.table import do_not_revoke_warnings
 
 _LOW_LEASE_SHARE = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
@@ -90,29 +90,29 @@ def rows_of(conditions: Iterable[Condition], context: RowContext) -> list[Row]:
 
 def row_of(condition: Condition, scene: RowContext) -> Row:
     """Return the row of one secret, without its details."""
-    standing = _attention_of(condition, scene)
+    standing = _page_section_of(condition, scene)
     return Row(
         name=condition.name,
         state=condition.state,
         standing=standing,
         reason=condition.reason,
         message=condition.message,
-        is_current=_is_current(condition, scene),
+        is_current=_all_services_have_current_version(condition, scene),
         vault_version=condition.vault_version,
         running_version=condition.running_version,
         created=condition.created,
         overdue=condition.overdue,
-        lease=_lease_bar(condition, scene),
+        lease=_lease_lifetime_bar(condition, scene),
         quiet=standing == Attention.CURRENT or _is_shown_in_banner(condition, scene),
         moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
         services=_worst_first(condition.services),
         setback=_quarantine_note(condition, scene),
         running_name=condition.running_name,
-        vault_name=_vault_name(condition),
+        vault_name=_name_of_vault_version(condition),
     )
 
 
-def _vault_name(condition: Condition) -> VersionName | None:
+def _name_of_vault_version(condition: Condition) -> VersionName | None:
     newest = condition.version_names[-1:]
     return next((name for name in newest if name.number == condition.vault_version), None)
 
@@ -125,7 +125,9 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     """
     if condition.state == State.SYNCED:
         return ""
-    newest = next(iter(without_adoption_marks(context.versions_of(condition.name))), None)
+    newest = next(
+        iter(without_quarantines_from_adoption(context.versions_of(condition.name))), None
+    )
     if newest is None or not newest.quarantined:
         return ""
     number = newest.identity.version
@@ -139,13 +141,13 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     return f"{text}, rolled back" if history.reached_a_service else text
 
 
-def details_of(condition: Condition, scene: RowContext) -> Details:
+def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
     """Return the details of one secret, which are shown when its row is opened."""
     name, versions = condition.name, scene.versions_of(condition.name)
     rotations = rotations_of(versions, scene.world.vault.paths, scene.world.swarm.live_ids)
     secret = scene.secrets.get(name)
     source = secret.source if secret else versions[0].identity.source if versions else None
-    return Details(
+    return SecretDetails(
         remedy="" if condition.state == State.ROLLING else next_step(condition),
         services=tuple(
             _service_details(condition, service, scene)
@@ -155,15 +157,15 @@ def details_of(condition: Condition, scene: RowContext) -> Details:
         timeline=timeline_of(rotations, scene.now),
         leased=any(version.leased for version in versions),
         leases=condition.leases,
-        marks=marks_of(name, versions, scene.world.swarm),
+        marks=stored_notes_of(name, versions, scene.world.swarm),
         source=str(source) if source else "",
         link=vault_ui_url(scene.ui_address, source) if source else "",
         aliases=alias_lines(name, scene.world.swarm, scene.desired.instance),
-        still_needed=next(still_needed_lines([condition]), None),
+        still_needed=next(do_not_revoke_warnings([condition]), None),
     )
 
 
-def _attention_of(condition: Condition, context: RowContext) -> Attention:
+def _page_section_of(condition: Condition, context: RowContext) -> Attention:
     if condition.failing_services:
         return Attention.NEEDS
     if condition.state == State.ROLLING:
@@ -179,7 +181,7 @@ def _is_shown_in_banner(condition: Condition, context: RowContext) -> bool:
     return context.vault_away and condition.reason in VAULT_UNAVAILABLE
 
 
-def _is_current(condition: Condition, context: RowContext) -> bool | None:
+def _all_services_have_current_version(condition: Condition, context: RowContext) -> bool | None:
     """Return whether every service is on Vault's current version; None if that is not known.
 
     The specs alone do not decide this: in a service's first rollout, its spec names the version
@@ -263,7 +265,7 @@ def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, i
 # --- credentials ----------------------------------------------------------------------------------
 
 
-def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
+def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
     """Return the bar that shows how long the credential in use stays valid without a renewal.
 
     For a lease, the full bar is the duration that the last renewal granted. For the password of a
@@ -274,7 +276,7 @@ def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
         return None
     versions = context.versions_of(condition.name)
     version = next((v for v in versions if v.identity.version == lease.version), None)
-    duration = _full_duration(lease, version, context) if version else 0.0
+    duration = _full_bar_seconds(lease, version, context) if version else 0.0
     left = max(0.0, min(1.0, (lease.lease_ends - context.now) / duration)) if duration > 0 else None
     # Only leases are renewed; other credentials run down by design.
     low = (
@@ -283,7 +285,7 @@ def _lease_bar(condition: Condition, context: RowContext) -> LifetimeBar | None:
     return LifetimeBar(lease.lease_ends, left, low, static=lease.static, noun=lease.invalidated_by)
 
 
-def _full_duration(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
+def _full_bar_seconds(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
     """Return the seconds that a credential's full lifetime bar stands for; 0 if unknown.
 
     For a lease, that is the duration that the last renewal granted, not its whole lifetime.

@@ -27,7 +27,7 @@ _STATES: dict[str, str] = {
 }
 
 
-def plain_reason(reason: str) -> str:
+def reason_in_plain_words(reason: str) -> str:
     """Return the everyday words for a reason code, such as "Updating", or else the code itself."""
     return _PROGRESS.get(reason, reason)
 
@@ -37,7 +37,7 @@ def has_no_plain_phrase(reason: str) -> bool:
     return reason not in _PROGRESS
 
 
-def plain_state(service: ServiceCondition) -> str:
+def state_in_plain_words(service: ServiceCondition) -> str:
     """Return a service's state as a plain phrase, such as "Watching new tasks" or "On hold"."""
     if (service.state, service.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
         return "Unhealthy"

@@ -25,7 +25,7 @@ from bridge.report.page.times import (
     relative_time,
     two_unit_duration,
 )
-from bridge.report.page.view import Attention, Banner, Fact, Row, Severity
+from bridge.report.page.view import Attention, Banner, Row, Severity, StatusLine
 from bridge.report.remedies import remedy
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.report.status.table import first_expiry_sentence
@@ -138,7 +138,7 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
         text = f"{message}.{age_note} It is tried again; services keep what they have."
         yield Banner(Severity.BAD, "The last cycle failed", text)
     if bridge_state.vitals.outage:
-        yield from _deadline_banners(bridge_state.vitals.outage, bridge_state.now)
+        yield from _outage_deadline_banners(bridge_state.vitals.outage, bridge_state.now)
     if bridge_state.refused:
         text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
         yield Banner(Severity.BAD, "The new configuration is invalid", text)
@@ -147,18 +147,18 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
         and leader_report.world is not None
         and leader_report.plan is not None
     ):
-        yield from _cycle_banners(
+        yield from _outage_and_hold_banners(
             leader_report.world,
             leader_report.plan,
             first_expiry_sentence(leader_report.plan.conditions, bridge_state.now),
         )
-        yield from _credential_banners(leader_report.credential_ends, bridge_state.now)
+        yield from _own_credential_expiry_banners(leader_report.credential_ends, bridge_state.now)
 
 
 _MOST_DEADLINES = 10
 
 
-def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
+def _outage_deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
     """Yield banners for the credentials that expire soonest while the swarm is unreachable."""
     earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
     for at, name in earliest:
@@ -167,7 +167,7 @@ def _deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
         yield Banner(Severity.BAD, f"The credential of {name} {when}", text)
 
 
-def _cycle_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
+def _outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
     if outage := vault_outage(world.vault):
         refused = world.vault.login_refused
         reason = Reason.LOGIN_REFUSED if refused else Reason.VAULT_UNREACHABLE
@@ -187,7 +187,7 @@ def _cycle_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Bann
 _HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 
-def _credential_banners(expires: float | None, now: float) -> Iterator[Banner]:
+def _own_credential_expiry_banners(expires: float | None, now: float) -> Iterator[Banner]:
     """Yield a warning if the bridge's own Vault credential, which nothing renews, expires soon."""
     if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
         title = f"The bridge's own credential expires {relative_time(expires - now)}"
@@ -195,26 +195,26 @@ def _credential_banners(expires: float | None, now: float) -> Iterator[Banner]:
         yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 
-def bridge_facts(bridge_state: BridgeState) -> Iterator[Fact]:
+def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
     vitals, leader_report = bridge_state.vitals, bridge_state.seen
     holder = bridge_state.report.holder if bridge_state.report else None
     host = f" on {holder.host}" if holder and not vitals.leader else ""
     if vitals.leader:
-        yield Fact("Bridge", "stands by")
+        yield StatusLine("Bridge", "stands by")
     elif vitals.trouble:
-        yield Fact("Bridge", "waits")
+        yield StatusLine("Bridge", "waits")
     else:
-        yield Fact("Bridge", f"leads{host}" if leader_report else "starts")
+        yield StatusLine("Bridge", f"leads{host}" if leader_report else "starts")
     if leader_report is None or leader_report.world is None:
         return
     view = leader_report.world.vault
     if is_first_read_pending(view):
-        yield Fact("Vault", "is asked for the first time")
+        yield StatusLine("Vault", "is asked for the first time")
     else:
         vault = "cannot be used, asked" if vault_problem_message(view) else "answers"
-        yield Fact("Vault", vault, view.as_of)
-    yield Fact("Swarm", "seen", leader_report.world.swarm.as_of)
+        yield StatusLine("Vault", vault, view.as_of)
+    yield StatusLine("Swarm", "seen", leader_report.world.swarm.as_of)
 
 
 def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
@@ -223,5 +223,5 @@ def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
 
 
 # Former names, which are released.
-facts = bridge_facts
+facts = bridge_status_lines
 causes = reason_counts

@@ -11,10 +11,10 @@ from enum import StrEnum
 from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.history import Span
+from bridge.model.stored.history import TimeSpan
 from bridge.model.versions.version_name import VersionName
-from bridge.report.status.aliases import AliasLine
-from bridge.report.status.marks import Mark
+from bridge.report.status.aliases import AliasSummary
+from bridge.report.status.marks import StoredNote
 
 
 class Attention(StrEnum):
@@ -145,7 +145,7 @@ class Rotation:
     begun: float | None
     good: float | None
     ended: float | None
-    both: Span | None
+    both: TimeSpan | None
     aside: bool
     unchanged: bool = False
     oldest_file: str | None = None
@@ -154,7 +154,7 @@ class Rotation:
 
 
 @dataclass(frozen=True, slots=True)
-class Segment:
+class TimelineSegment:
     """A bar in the timeline for one phase of a version's life; ``look`` is its CSS class."""
 
     x: float
@@ -163,12 +163,12 @@ class Segment:
 
 
 @dataclass(frozen=True, slots=True)
-class Lane:
+class TimelineLane:
     """The timeline's row for one version; ``aside`` says whether it is quarantined."""
 
     version: int
     y: float
-    segments: tuple[Segment, ...]
+    segments: tuple[TimelineSegment, ...]
     aside: bool
     label: str | None = None
 
@@ -185,7 +185,7 @@ class OverlapBand:
 
 
 @dataclass(frozen=True, slots=True)
-class Tick:
+class TimelineTick:
     """A label on the time axis; ``anchor`` is SVG's ``text-anchor``."""
 
     x: float
@@ -202,13 +202,13 @@ class Timeline:
 
     width: float
     height: float
-    lanes: tuple[Lane, ...]
+    lanes: tuple[TimelineLane, ...]
     bands: tuple[OverlapBand, ...]
-    ticks: tuple[Tick, ...]
+    ticks: tuple[TimelineTick, ...]
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Details:
+class SecretDetails:
     """The details of a secret, which are shown when its row is opened.
 
     Attributes:
@@ -224,10 +224,10 @@ class Details:
     timeline: Timeline | None
     leased: bool
     leases: tuple[LeaseCondition, ...]
-    marks: tuple[Mark, ...]
+    marks: tuple[StoredNote, ...]
     source: str
     link: str
-    aliases: tuple[AliasLine, ...] = ()
+    aliases: tuple[AliasSummary, ...] = ()
     still_needed: str | None = None
 
 
@@ -265,7 +265,7 @@ class Row:
     quiet: bool
     moved: tuple[int, int] | None
     services: tuple[ServiceCondition, ...]
-    details: Details | None = None
+    details: SecretDetails | None = None
     setback: str = ""
     running_name: VersionName | None = None
     vault_name: VersionName | None = None
@@ -320,7 +320,7 @@ class Banner:
 
 
 @dataclass(frozen=True, slots=True)
-class Fact:
+class StatusLine:
     """A status line about the bridge, Vault or the swarm; ``at`` is when it was observed."""
 
     name: str
@@ -362,7 +362,7 @@ class PageView:
     headline: str
     detail: str
     banners: tuple[Banner, ...]
-    facts: tuple[Fact, ...]
+    facts: tuple[StatusLine, ...]
     sections: tuple[Section, ...]
     total: int
     query: Query
@@ -419,6 +419,11 @@ class Dot:
 
 
 # Former names, which are released.
+Segment = TimelineSegment
+Lane = TimelineLane
+Tick = TimelineTick
+Details = SecretDetails
+Fact = StatusLine
 Standing = Attention
 Tone = Severity
 Bar = LifetimeBar

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
+from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 
 PROXY_SOCKET = "/run/engine/engine.sock"
 """Socket of the stack's proxy, in a volume that only the proxy and the bridge mount."""
@@ -65,7 +65,7 @@ def haproxy_config(listen: str = PROXY_SOCKET, engine: str = ENGINE_SOCKET) -> s
         listen: The Unix socket that the bridge connects to.
         engine: The engine's own socket.
     """
-    rules = "\n".join(line for right in RIGHTS for line in _rule(right))
+    rules = "\n".join(line for right in RIGHTS for line in _haproxy_rule_lines(right))
     head = (
         _HEAD.replace("{listen}", listen)
         .replace("{away}", _UNREACHABLE)
@@ -74,7 +74,7 @@ def haproxy_config(listen: str = PROXY_SOCKET, engine: str = ENGINE_SOCKET) -> s
     return f"{head}{rules}\n{_TAIL.replace('{refused}', _REFUSED).replace('{engine}', engine)}"
 
 
-def _rule(right: EngineRight) -> Iterator[str]:
+def _haproxy_rule_lines(right: PermittedEngineCall) -> Iterator[str]:
     rule = f"http-request allow if {{ method {right.method} }} {{ pathq -m reg '{right.pattern}' }}"
     off = "optional, uncomment to " if right.optional else ""
     yield f"    # {right}: {off}{right.why}"
@@ -91,7 +91,7 @@ def engine_calls_table() -> Iterator[str]:
         yield f"| `{right}` | {query} | {off}{right.why} |"
 
 
-def rights_json() -> list[dict[str, Any]]:
+def permitted_engine_calls_json() -> list[dict[str, Any]]:
     """Return the Docker API calls that the bridge may make, as JSON.
 
     Each call's ``pattern`` is a regular expression for the whole URL path, including its query.
@@ -109,5 +109,6 @@ def rights_json() -> list[dict[str, Any]]:
 
 
 # Former names, which are released.
+rights_json = permitted_engine_calls_json
 haproxy = haproxy_config
 table = engine_calls_table

@@ -34,7 +34,7 @@ def policy_text(header: Iterable[str], rules: Iterable[Rule]) -> str:
 
     Raises ``InexpressiblePolicy`` if no policy can grant exactly the path of a rule.
     """
-    lines = (*map(encode.comment, header), *_lines(tuple(rules)))
+    lines = (*map(encode.comment, header), *_hcl_lines(tuple(rules)))
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -45,7 +45,7 @@ def split_into_policies(rules: tuple[Rule, ...]) -> list[list[Rule]]:
     """
     parts: list[list[Rule]] = [[]]
     used = 0
-    for rule, line in zip(rules, _lines(rules), strict=True):
+    for rule, line in zip(rules, _hcl_lines(rules), strict=True):
         # Vault stores the text in JSON, where Go writes these three as `\u003c` and so on.
         size = len(json.dumps(line)) + 5 * sum(map(line.count, "<>&"))
         if used + size > MAX_POLICY_BYTES:
@@ -56,7 +56,7 @@ def split_into_policies(rules: tuple[Rule, ...]) -> list[list[Rule]]:
     return parts
 
 
-def _lines(rules: tuple[Rule, ...]) -> Iterator[str]:
+def _hcl_lines(rules: tuple[Rule, ...]) -> Iterator[str]:
     stanzas = [rule.hcl for rule in rules]
     width = min(max(map(len, stanzas), default=0), _COMMENT_COLUMN)
     for rule, stanza in zip(rules, stanzas, strict=True):
@@ -92,25 +92,27 @@ class VaultWrite:
     def differing_fields(self, stored: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the names of the fields whose value in Vault differs from this write's."""
         return tuple(
-            key for key, value in self.fields if not _equals_stored(key, value, stored.get(key))
+            key
+            for key, value in self.fields
+            if not _equals_stored_value(key, value, stored.get(key))
         )
 
     differing = differing_fields  # released name
 
 
-def _tokens(hcl: str) -> list[str]:
+def _hcl_tokens(hcl: str) -> list[str]:
     """Split HCL into quoted strings and other characters, dropping comments and white space."""
     return [token for token in _TOKEN.findall(hcl) if not token.startswith("#")]
 
 
-def _equals_stored(key: str, wanted: str, stored: object) -> bool:
+def _equals_stored_value(key: str, wanted: str, stored: object) -> bool:
     """Return whether a field's value in Vault equals the text that would be written.
 
     Vault may store the text as a list, a number or a boolean. Policies are compared without their
     comments and white space.
     """
     if key == "policy" and isinstance(stored, str):
-        return _tokens(wanted) == _tokens(stored)  # comments may differ between releases
+        return _hcl_tokens(wanted) == _hcl_tokens(stored)  # comments may differ between releases
     if isinstance(stored, bool):
         return wanted == str(stored).lower()
     if isinstance(stored, list):

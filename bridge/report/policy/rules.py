@@ -120,10 +120,12 @@ def token_role_rule(vault: VaultSettings) -> Rule | None:
     """
     if vault.custody is None:
         return None
-    return Rule(_token_role(vault).path, ("read",), "let `vault-bridge check` read the token role")
+    return Rule(
+        _token_role_write(vault).path, ("read",), "let `vault-bridge check` read the token role"
+    )
 
 
-def _token_role(vault: VaultSettings) -> VaultWrite:
+def _token_role_write(vault: VaultSettings) -> VaultWrite:
     assert vault.custody  # noqa: S101 - there is a token role only where it is configured
     path = f"auth/token/roles/{vault.custody.token_role}"
     return VaultWrite.of(path, allowed_policies=custody_policy_name(vault), **_TOKEN_ROLE)
@@ -131,7 +133,7 @@ def _token_role(vault: VaultSettings) -> VaultWrite:
 
 def token_role_command(vault: VaultSettings) -> str:
     """Return the command that creates the custody token role."""
-    return _token_role(vault).command
+    return _token_role_write(vault).command
 
 
 def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
@@ -193,7 +195,9 @@ def all_bridge_rules(
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
     """Return the whole policy as one text, whatever its size. Raises ``InexpressiblePolicy``."""
-    return policy_text(_header(desired, vault, vault.policy), all_bridge_rules(desired, vault))
+    return policy_text(
+        _policy_header_lines(desired, vault, vault.policy), all_bridge_rules(desired, vault)
+    )
 
 
 def policy_parts(
@@ -214,7 +218,9 @@ def policy_parts(
             *(source_rules(s) for s in desired.sources if s.leased),
         )
         parts = split_into_policies(tuple(sorted(rules, key=lambda rule: rule not in vital)))
-    return _named_parts(vault.policy, parts, lambda name: _header(desired, vault, name))
+    return _policy_texts_by_name(
+        vault.policy, parts, lambda name: _policy_header_lines(desired, vault, name)
+    )
 
 
 def reader_policy_name(vault: VaultSettings) -> str:
@@ -237,7 +243,9 @@ def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 
     rules = status_reader_rules(desired, vault)
     return (
-        _named_parts(reader_policy_name(vault), split_into_policies(rules), header) if rules else {}
+        _policy_texts_by_name(reader_policy_name(vault), split_into_policies(rules), header)
+        if rules
+        else {}
     )
 
 
@@ -251,7 +259,7 @@ def requester_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]
     return {name: policy_text(header, rules)} if rules else {}
 
 
-def _named_parts(
+def _policy_texts_by_name(
     first: str, parts: list[list[Rule]], header: Callable[[str], list[str]]
 ) -> dict[str, str]:
     names = [first, *(f"{first}.part-{n}" for n in range(2, len(parts) + 1))]
@@ -266,7 +274,7 @@ def policies(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) 
     )
 
 
-def _header(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
+def _policy_header_lines(desired: Desired, vault: VaultSettings, name: str) -> list[str]:
     namespaces = sorted({source.namespace for source in desired.sources if source.namespace})
     return [
         f"The policy {name}: the minimum that vault-bridge needs for this configuration.",
@@ -336,11 +344,11 @@ def setup_commands(
     custody = (
         _custody_commands(vault) if vault.custody and credential_issuing_rules(desired) else ()
     )
-    login = (*enable_commands(vault), login_command(desired, vault, kept))
+    login = (*enable_approle_commands(vault), login_command(desired, vault, kept))
     return *namespace_commands(vault), *first, *custody, *login
 
 
-def enable_commands(vault: VaultSettings) -> tuple[str, ...]:
+def enable_approle_commands(vault: VaultSettings) -> tuple[str, ...]:
     """Return the shell command that enables AppRole if Vault lacks it; none for other logins."""
     if not vault.auth.secret_id:
         return ()
@@ -377,7 +385,7 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
         VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in by_name.items()
     ]
     if vault.custody and credential_issuing_rules(desired):
-        vault_writes.append(_token_role(vault))
+        vault_writes.append(_token_role_write(vault))
     if vault.auth.secret_id:
         vault_writes.append(VaultWrite.of(f"sys/auth/{vault.auth.mount}", type=vault.auth.key))
         fields = _login_fields(desired, vault)

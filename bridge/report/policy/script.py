@@ -16,7 +16,7 @@ from bridge.report.policy.hcl import InexpressiblePolicy
 from bridge.report.policy.rules import (
     credential_issuing_rules,
     custody_policy_name,
-    enable_commands,
+    enable_approle_commands,
     login_command,
     login_role,
     namespace_commands,
@@ -66,7 +66,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
     the method if it is missing. It creates no secret id. Raises ``InexpressiblePolicy``.
     """
     by_name = policies(desired, vault, kept)
-    roles = dict(_roles(desired, vault))
+    roles = dict(_roles_to_check(desired, vault))
     for path in roles:
         if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
             raise InexpressiblePolicy(
@@ -78,7 +78,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         f"# For the instance {desired.instance} they write",
         *(f"#   the policy {name}" for name in by_name),
         *(encode.comment(f"  the role {path}") for path in roles),
-        *shared_policy_name_advice(desired.instance, vault),
+        *default_policy_name_advice(desired.instance, vault),
         "set -eu",
         *namespace_commands(vault),
     ]
@@ -90,13 +90,13 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         lines += ["", f"checked {token_role_command(vault)}"]
     for name, hcl in by_name.items():
         lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
-    lines += _login(desired, vault, kept)
+    lines += _login_setup_lines(desired, vault, kept)
     if by_name.keys() - {vault.policy, custody_policy_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
     return "\n".join(lines) + "\n"
 
 
-def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
+def _roles_to_check(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
     """Yield the path of each Vault role that the setup script writes, and what to check in it.
 
     The second item holds the arguments for the script's shell function ``check_role``: the role's
@@ -109,7 +109,9 @@ def _roles(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
         yield login_role(vault), f"token_policies {vault.policy}"
 
 
-def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iterator[str]:
+def _login_setup_lines(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule]
+) -> Iterator[str]:
     """Yield the commands for the role that the bridge logs in as."""
     command = login_command(desired, vault, kept)
     role = login_role(vault)
@@ -118,14 +120,18 @@ def _login(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> Iter
     if not vault.auth.secret_id:
         yield from ("", *([_BIND] if role else []), command)
         return
-    yield from ("", "# Enable AppRole, unless Vault has it already.", *enable_commands(vault))
+    yield from (
+        "",
+        "# Enable AppRole, unless Vault has it already.",
+        *enable_approle_commands(vault),
+    )
     yield from ("", _BIND, command, "")
     yield "# Then put the role id and a secret id into the bridge's files or Docker secrets:"
     yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")
     yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
 
 
-def shared_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
+def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
     """Yield comments for the setup script that tell an existing bridge how to keep its policy name.
 
     They are needed only if the script names the policy after the instance, and that differs from
@@ -141,4 +147,4 @@ def shared_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[s
 
 # Former names, which are released.
 script = setup_script
-former_name = shared_policy_name_advice
+former_name = default_policy_name_advice

@@ -11,7 +11,7 @@ from bridge.model.versions.version_name import VersionName
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class AliasLine:
+class AliasSummary:
     """One alias that exists in the swarm.
 
     Attributes:
@@ -30,7 +30,7 @@ class AliasLine:
     version_name: VersionName | None = None
 
     @property
-    def held_version_text(self) -> str:
+    def version_text(self) -> str:
         """The version that the alias holds, as text."""
         if self.version is None:
             return "no known version"
@@ -39,11 +39,11 @@ class AliasLine:
             return name.note or "a hand-made value"
         return str(name)
 
-    holds = held_version_text  # released name
+    holds = version_text  # released name
 
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
-        parts = [f"{self.name} holds {self.held_version_text}{users}"]
+        parts = [f"{self.name} holds {self.version_text}{users}"]
         if self.restarts:
             services = ", ".join(self.restarts)
             parts.append(
@@ -52,13 +52,13 @@ class AliasLine:
         return "; ".join(parts)
 
 
-def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, ...]:
+def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasSummary, ...]:
     """Return a secret's aliases sorted by name, including those that are no longer configured."""
     lines = []
     for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
         version = swarm.version_by_id.get(alias.version_id or "")
         services = swarm.services_by_alias.get(alias.id, ())
-        line = AliasLine(
+        line = AliasSummary(
             name=alias.name,
             file=alias.file or None,
             version=version.identity.version if version else None,
@@ -70,7 +70,7 @@ def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasLine, 
     return tuple(lines)
 
 
-def next_deploy_restarts(name: str, swarm: SwarmView, instance: str) -> list[str]:
+def services_restarted_by_next_deploy(name: str, swarm: SwarmView, instance: str) -> list[str]:
     """Return the names of the services that the next deploy restarts because of a secret's aliases.
 
     The deploy moves them from a versioned Docker secret back to the alias that the stack file
@@ -89,10 +89,14 @@ def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dic
     return status | {"secrets": secrets}
 
 
-def _alias_json(line: AliasLine) -> dict[str, Any]:
+def _alias_json(line: AliasSummary) -> dict[str, Any]:
     return {
         "name": line.name,
         "file": line.file,
         "version": line.version,
         "services": list(line.services),
     }
+
+
+# Former names, which are released.
+AliasLine = AliasSummary

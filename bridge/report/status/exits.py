@@ -19,9 +19,9 @@ def exit_code(plan: Plan | Forecast) -> Exit:
     """Return a command's exit code for a plan: the highest code of any hold or failure in it."""
     if not isinstance(plan, Plan):
         failures = (service.reason for _, service in plan.failed)
-        return _highest_code(_without_hand_made_holds(plan.holds), failures)
+        return _highest_exit_code(_without_holds_for_hand_made_secrets(plan.holds), failures)
     holds = (hold for hold in plan.holds if not hold.waits)
-    return _highest_code(holds, _failures(plan))
+    return _highest_exit_code(holds, _failure_reasons(plan))
 
 
 def sync_exit_code(plan: Plan) -> Exit:
@@ -29,15 +29,15 @@ def sync_exit_code(plan: Plan) -> Exit:
 
     The next deploy may replace those secrets, so they are only a warning.
     """
-    return exit_code(replace(plan, holds=_without_hand_made_holds(plan.holds)))
+    return exit_code(replace(plan, holds=_without_holds_for_hand_made_secrets(plan.holds)))
 
 
-def _without_hand_made_holds(holds: Iterable[Hold]) -> tuple[Hold, ...]:
+def _without_holds_for_hand_made_secrets(holds: Iterable[Hold]) -> tuple[Hold, ...]:
     # Pipelines run `plan` and `sync` first, and a failure would block the deploy that fixes this.
     return tuple(hold for hold in holds if hold.reason != Reason.HAND_MADE_IN_USE)
 
 
-def _failures(plan: Plan) -> Iterator[Reason]:
+def _failure_reasons(plan: Plan) -> Iterator[Reason]:
     """Yield the reason of each failure: invalid credentials, degraded secrets, failing services."""
     for condition in plan.conditions:
         if condition.has_lost_credential:
@@ -49,7 +49,7 @@ def _failures(plan: Plan) -> Iterator[Reason]:
                 yield service.failure.reason
 
 
-def _highest_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:
+def _highest_exit_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:
     codes = [Exit.DONE]
     codes += [Exit.UNREACHABLE if hold.reason in UNREACHABLE else Exit.HELD for hold in holds]
     codes += [
@@ -74,11 +74,11 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
     if back:
         # Only services that did not roll back count; problems of newer versions do not matter.
         holds = tuple(h for h in holds if h.service and h.reason != Reason.HAND_MADE_IN_USE)
-        conditions = tuple(map(_without_rolled_back, conditions))
+        conditions = tuple(map(_without_rolled_back_services, conditions))
     return replace(plan, conditions=conditions, holds=holds)
 
 
-def _without_rolled_back(condition: Condition) -> Condition:
+def _without_rolled_back_services(condition: Condition) -> Condition:
     """Return the condition with only the services whose rollback has failed or is held."""
     services = (s for s in condition.services if s.state in (State.HELD, State.DEGRADED))
     expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition
 from bridge.model.swarm.view import SwarmView
-from bridge.report.vault_status.obstacles import guessed_worker_notes
+from bridge.report.vault_status.obstacles import notes_on_guessed_workers
 
 
 def guessed_worker_warnings(
@@ -22,5 +22,5 @@ def guessed_worker_warnings(
         return
     for name in (c.name for c in conditions if c.unused or c.unused_names):
         for version in swarm.versions_of(desired.instance, name):
-            for guess in guessed_worker_notes(version, swarm):
+            for guess in notes_on_guessed_workers(version, swarm):
                 yield f"{name}: {guess.text}. Read its log before you revoke anything."

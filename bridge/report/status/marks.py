@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from bridge.model.stored.history import VersionHistory, without_adoption_marks
+from bridge.model.stored.history import VersionHistory, without_quarantines_from_adoption
 from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -16,7 +16,7 @@ from bridge.model.text.times import parse_seconds_or_none, timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class StoredNote:
     """A note that an operator or the bridge has stored about a secret.
 
     Attributes:
@@ -32,65 +32,72 @@ class Mark:
         return f"{self.what}{when}" + (f": {self.why}" if self.why else "")
 
 
-def marks_of(name: str, versions: Iterable[SecretVersion], swarm: SwarmView) -> tuple[Mark, ...]:
+def stored_notes_of(
+    name: str, versions: Iterable[SecretVersion], swarm: SwarmView
+) -> tuple[StoredNote, ...]:
     """Return the stored notes about a secret: first on the whole secret, then on each version."""
-    return (*_operator_marks(name, swarm), *_version_marks(versions, swarm))
+    return (*_operator_notes(name, swarm), *_version_notes(versions, swarm))
 
 
-def _operator_marks(name: str, swarm: SwarmView) -> Iterator[Mark]:
+def _operator_notes(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
     if pause := pause_of(swarm.pauses, name):
         scope = "all secrets" if "" in swarm.pauses else "this secret"
-        yield Mark(
+        yield StoredNote(
             f"{_operator_name(pause.by)}: pause of {scope}",
             parse_seconds_or_none(pause.at),
             pause.why,
         )
     if verdict := swarm.verdicts.get(name):
         text = f"v{verdict.identity.version} is refused ({verdict.reason})"
-        yield Mark(text, None, verdict.message)
+        yield StoredNote(text, None, verdict.message)
     if request := swarm.wishes.get(name):
         for command in (request, *request.then):
-            yield Mark(
+            yield StoredNote(
                 f"{_operator_name(command.by)}: {command.text}",
                 parse_seconds_or_none(command.at),
                 command.why,
             )
         if request.refused:
-            yield Mark(f"Refused: {request.do}", None, request.refused)
+            yield StoredNote(f"Refused: {request.do}", None, request.refused)
     if approval := swarm.approvals.get(name):
         text = f"{_operator_name(approval.by)}: approve v{approval.version}"
         if approval.outside_windows:
             text += " outside windows"
-        yield Mark(text, parse_seconds_or_none(approval.at), approval.why)
+        yield StoredNote(text, parse_seconds_or_none(approval.at), approval.why)
     if fields := swarm.fields.get(name):
-        yield Mark(
+        yield StoredNote(
             f"{_operator_name(fields.by)}: apply file fields",
             parse_seconds_or_none(fields.at),
             fields.refused,
         )
     if refusal := swarm.refusals.get(name):
         text = f"Refused by a server: {refusal.reason}"
-        yield Mark(text, parse_seconds_or_none(refusal.at), refusal.message)
+        yield StoredNote(text, parse_seconds_or_none(refusal.at), refusal.message)
 
 
 def _operator_name(name: str) -> str:
     return f"Operator {name}" if name else "Operator"
 
 
-def _version_marks(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[Mark]:
-    for version in without_adoption_marks(tuple(versions)):
+def _version_notes(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
+    for version in without_quarantines_from_adoption(tuple(versions)):
         label = str(version.name)
         if (request := version.asked) and not version.is_quarantined_for_all:
             text = f"{_operator_name(request.by)}: `{request.do}` chose {label} for the services"
             if request.do in (RequestCommand.ROTATE, RequestCommand.RESYNC):
                 text = f"{_operator_name(request.by)}: `{request.do}` created {label}"
-            yield Mark(text, parse_seconds_or_none(request.at), request.why)
+            yield StoredNote(text, parse_seconds_or_none(request.at), request.why)
         if version.deletion:
-            yield Mark(f"{label} is {version.deletion} in Vault", None, "")
+            yield StoredNote(f"{label} is {version.deletion} in Vault", None, "")
         for mark in VersionHistory(version).quarantines_and_blocks():
             service = swarm.service_by_id.get(mark.service_id)
             name = service.name if service else mark.service_id
             if mark.service_id in swarm.removed_service_ids(version):
                 name = "a removed service"
             subject = f"{label} on {name}" if name else label
-            yield Mark(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
+            yield StoredNote(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
+
+
+# Former names, which are released.
+Mark = StoredNote
+marks_of = stored_notes_of

@@ -7,13 +7,16 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from bridge import encode
-from bridge.decide.status.advice_facts import with_unusable_correction_cause
+from bridge.decide.status.advice_facts import with_refused_content_as_cause
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Owner, Reason, State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.vault.view import NOT_QUERIED
-from bridge.report.instance_holds import condition_of_instance, unshown_instance_holds
+from bridge.report.instance_holds import (
+    condition_from_instance_hold,
+    instance_holds_not_in_conditions,
+)
 from bridge.report.next_step import (
     affected_services,
     step_sentences,
@@ -64,12 +67,12 @@ def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -
     A cause that several secrets share, such as an outage, is one message. If a service waits for
     the same reason as its secret, only the secret's message is yielded.
     """
-    return _message_lines(_all_messages(conditions, holds), _in_one_line)
+    return _message_lines(_all_messages(conditions, holds), _steps_in_one_line)
 
 
 def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
     """Yield the messages about one secret, with each next step on a line of its own."""
-    return _message_lines(_all_messages([condition], holds), _one_to_a_line)
+    return _message_lines(_all_messages([condition], holds), _steps_on_separate_lines)
 
 
 _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
@@ -98,11 +101,11 @@ _StepLayout = Callable[[list[str], str], list[str]]
 """Lays out the sentences of a secret's steps as lines, given the secret's name or a placeholder."""
 
 
-def _in_one_line(sentences: list[str], _name: str) -> list[str]:
+def _steps_in_one_line(sentences: list[str], _name: str) -> list[str]:
     return [". ".join(sentences)]
 
 
-def _one_to_a_line(sentences: list[str], _name: str) -> list[str]:
+def _steps_on_separate_lines(sentences: list[str], _name: str) -> list[str]:
     return sentences
 
 
@@ -115,9 +118,11 @@ def _only_first_step(sentences: list[str], name: str) -> list[str]:
 
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
     holds = tuple(holds)
-    of_instance = map(condition_of_instance, unshown_instance_holds(conditions, holds))
-    conditions = tuple(with_unusable_correction_cause(condition, holds) for condition in conditions)
-    own = chain(*map(_messages, (*of_instance, *conditions)))
+    of_instance = map(
+        condition_from_instance_hold, instance_holds_not_in_conditions(conditions, holds)
+    )
+    conditions = tuple(with_refused_content_as_cause(condition, holds) for condition in conditions)
+    own = chain(*map(_messages_of_condition, (*of_instance, *conditions)))
     restore_warnings = chain(*map(_outranked_restore_warnings, conditions))
     return [*own, *dict.fromkeys(_hold_messages(conditions, holds)), *restore_warnings]
 
@@ -142,9 +147,9 @@ def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_secret = grouped((m.secret.name, m) for m in messages if m.needs_action)
-    leading = {name: min(own, key=_distance_from_cause) for name, own in by_secret.items()}
-    by_cause = grouped((message.cause, message) for message in messages)
+    by_secret = group_by_key((m.secret.name, m) for m in messages if m.needs_action)
+    leading = {name: min(own, key=_sort_key_root_cause_first) for name, own in by_secret.items()}
+    by_cause = group_by_key((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
         separator = "; " if any(message.services for message in alike) else ", "
         yield (
@@ -154,10 +159,10 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
         # The first step only reads the log. The later ones set the service's `kind`, so show all.
         needs_all = layout is _only_first_step and reason == Reason.KIND_UNKNOWN
-        yield from _step_lines(secrets, _one_to_a_line if needs_all else layout)
+        yield from _step_lines(secrets, _steps_on_separate_lines if needs_all else layout)
 
 
-def _distance_from_cause(message: _Message) -> tuple[bool, bool]:
+def _sort_key_root_cause_first(message: _Message) -> tuple[bool, bool]:
     return message.reason != message.secret.root_reason, message.reason != message.secret.reason
 
 
@@ -197,14 +202,14 @@ def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> It
             yield _Message(secret, (), hold.message, hold.reason, State.HELD)
 
 
-def _text_of(service: ServiceCondition) -> str:
+def _service_message_text(service: ServiceCondition) -> str:
     if service.reason == Reason.FIELDS_CHANGED and service.asked_by == AskedBy.FILE:
         # A synced secret has no step to warn that its `services` list is about to undo a deploy.
         return f"{service.message}. To keep the present fields, edit the entry's `services`"
     return service.message
 
 
-def _messages(condition: Condition) -> Iterator[_Message]:
+def _messages_of_condition(condition: Condition) -> Iterator[_Message]:
     reason = condition.reason
     service_messages = {service.message_with_name for service in condition.services}
     service_messages |= {service.message for service in condition.services}
@@ -214,19 +219,21 @@ def _messages(condition: Condition) -> Iterator[_Message]:
     reported = (
         s for s in condition.services if s.message and not (has_own_message and s.reason == reason)
     )
-    for cause, alike in grouped(((_text_of(s), s.reason, s.state), s) for s in reported).items():
+    for cause, alike in group_by_key(
+        ((_service_message_text(s), s.reason, s.state), s) for s in reported
+    ).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
     hidden = (
-        ((_without_repeats(failure.message, s.message), failure.reason), s.name)
+        ((_without_repeated_sentences(failure.message, s.message), failure.reason), s.name)
         for s in condition.services
         if (failure := s.hidden_failure)
     )
-    for (text, why), names in grouped(hidden).items():
+    for (text, why), names in group_by_key(hidden).items():
         yield _Message(condition, names, text, why, State.DEGRADED)
 
 
-def _without_repeats(text: str, shown: str) -> str:
+def _without_repeated_sentences(text: str, shown: str) -> str:
     """Remove from ``text`` the sentences that are also in ``shown``, except for its first one."""
     first, *further = text.split(". ")
     shown_sentences = shown.removesuffix(".").split(". ")

@@ -12,22 +12,26 @@ from rich.text import Text
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.history import RolloutAttempt, VersionHistory, without_adoption_marks
+from bridge.model.stored.history import (
+    RolloutAttempt,
+    VersionHistory,
+    without_quarantines_from_adoption,
+)
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.model.vault.view import NOT_QUERIED
-from bridge.report.status.aliases import alias_lines, next_deploy_restarts
-from bridge.report.status.marks import marks_of
+from bridge.report.status.aliases import alias_lines, services_restarted_by_next_deploy
+from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
     age_text,
+    do_not_revoke_warnings,
     lease_lines,
     state_cell,
-    still_needed_lines,
     task_count_text,
-    unchecked_lines,
+    unchecked_credential_lines,
 )
 from bridge.report.terminal.rows import STYLE_BY_STATE, abbreviated_list, print_table, print_wrapped
 
@@ -80,7 +84,11 @@ def print_secret_details(
     versions = swarm.versions_of(instance, condition.name)
     console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
     details = list(detail_lines(condition, holds))
-    for line in (*details, *unchecked_lines([condition]), *still_needed_lines([condition])):
+    for line in (
+        *details,
+        *unchecked_credential_lines([condition]),
+        *do_not_revoke_warnings([condition]),
+    ):
         print_wrapped(line, console)
     print_wrapped("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"
@@ -88,12 +96,12 @@ def print_secret_details(
     print_wrapped("", console)
     print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
-        "Also found": _outranked_lines(condition, "\n".join(details)),
+        "Also found": _outranked_finding_lines(condition, "\n".join(details)),
         "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
-        "Rolls": _roll_lines(versions, swarm),
-        "Marks": list(map(str, marks_of(condition.name, versions, swarm))),
+        "Rolls": _rollout_history_lines(versions, swarm),
+        "Marks": list(map(str, stored_notes_of(condition.name, versions, swarm))),
         "Credentials": lease_lines(condition, now, limits=True),
-        "Reported by Swarm": _engine_lines(condition, swarm),
+        "Reported by Swarm": _swarm_message_lines(condition, swarm),
     }
     for title, lines in parts.items():
         if lines:
@@ -103,7 +111,7 @@ def print_secret_details(
             print_wrapped(f"  {line}", console)
 
 
-def _outranked_lines(condition: Condition, printed: str) -> list[str]:
+def _outranked_finding_lines(condition: Condition, printed: str) -> list[str]:
     """Return the lines of "Also found": the findings that a more important finding hides.
 
     A finding whose message is already in ``printed`` is left out.
@@ -113,13 +121,13 @@ def _outranked_lines(condition: Condition, printed: str) -> list[str]:
         findings += service.outranked
     new = (f for f in findings if f.message not in printed and f.message != NOT_QUERIED.message)
     lines = []
-    for (message, reason), alike in grouped(((f.message, f.reason), f) for f in new).items():
+    for (message, reason), alike in group_by_key(((f.message, f.reason), f) for f in new).items():
         names = dict.fromkeys(finding.service or condition.name for finding in alike)
         lines.append(f"{abbreviated_list(list(names))}: {message} ({reason})")
     return lines
 
 
-def _engine_lines(condition: Condition, swarm: SwarmView) -> list[str]:
+def _swarm_message_lines(condition: Condition, swarm: SwarmView) -> list[str]:
     """Return Swarm's update message and last task error of each service that is not up to date."""
     lines = []
     for reported in condition.services:
@@ -142,7 +150,7 @@ def _empty_table(*titles: str) -> Table:
     return table
 
 
-def _unchanged_note(version: SecretVersion) -> str:
+def _unchanged_content_suffix(version: SecretVersion) -> str:
     dates = version.content_dates
     if not dates.unchanged:
         return ""
@@ -155,7 +163,7 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
     table = _empty_table(
         "VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING", "USED BY"
     )
-    for version in without_adoption_marks(versions):
+    for version in without_quarantines_from_adoption(versions):
         identity = version.identity
         removed = " ".join(filter(None, (version.name.docker_name, "(removed)")))
         table.add_row(
@@ -165,13 +173,13 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
             if identity.is_hand_made
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
-            _plain_version_state(version) + _unchanged_note(version),
-            ", ".join(_users(version, swarm)) or "-",
+            _plain_version_state(version) + _unchanged_content_suffix(version),
+            ", ".join(_services_using_version(version, swarm)) or "-",
         )
     return table
 
 
-def _users(version: SecretVersion, swarm: SwarmView) -> list[str]:
+def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[str]:
     """Return the names of the services that use a version.
 
     A service that is on another version, but has kept one of this version's files, is marked
@@ -230,12 +238,12 @@ def _service_table(condition: Condition, now: float) -> Table:
     return table
 
 
-def _roll_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
+def _rollout_history_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
     """Return a line for each recorded rollout of a version to a service, the newest first."""
     rolls = (
         (
             attempt.failed or attempt.started,
-            f"{m.name.short} on {service.name}: {_attempt_result(attempt)}",
+            f"{m.name.short} on {service.name}: {_rollout_result_text(attempt)}",
         )
         for m in versions
         for service_id, attempt in VersionHistory(m).attempts.items()
@@ -244,7 +252,7 @@ def _roll_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str
     return [line for _, line in sorted(rolls, reverse=True)]
 
 
-def _attempt_result(attempt: RolloutAttempt) -> str:
+def _rollout_result_text(attempt: RolloutAttempt) -> str:
     if attempt.failed:
         return f"failed {attempt.failed}"
     if attempt.skipped:
@@ -276,8 +284,8 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
             }
             for version in versions
         ],
-        "marks": [str(mark) for mark in marks_of(condition.name, versions, swarm)],
-        "next_deploy_restarts": next_deploy_restarts(condition.name, swarm, instance),
+        "marks": [str(mark) for mark in stored_notes_of(condition.name, versions, swarm)],
+        "next_deploy_restarts": services_restarted_by_next_deploy(condition.name, swarm, instance),
     }
 
 

@@ -76,7 +76,7 @@ def print_leader(
         console.print(Text(f"\nThe bridge on {holder.host} leads ({heartbeat}){watches}.{text}"))
 
 
-def print_unreachable(error: str, console: Console) -> None:
+def print_vault_unreachable(error: str, console: Console) -> None:
     """Print that the current lease TTLs are unknown, because the command could not reach Vault."""
     console.print(
         Text(f"The current lease TTLs are unknown: Vault does not answer here ({error}).")
@@ -116,7 +116,7 @@ CREDENTIAL_WARNING_SECONDS = 7 * 86400.0
 """Remaining seconds below which the expiry of the bridge's own credential is a warning."""
 
 
-def credential_json(expires: float | None) -> dict[str, Any]:
+def own_credential_expiry_json(expires: float | None) -> dict[str, Any]:
     """Return when the bridge's own Vault credential expires; ``ends`` is None if unknown."""
     return {"ends": None if expires is None else timestamp(expires)}
 
@@ -133,6 +133,8 @@ def print_credential_expiry(expires: float | None, console: Console, now: float)
 
 
 # Former names, which are released.
+print_unreachable = print_vault_unreachable
+credential_json = own_credential_expiry_json
 view_json = vault_data_origin_json
 print_view = print_snapshot_age
 print_credential = print_credential_expiry

@@ -21,7 +21,7 @@ _NEEDS_NO_BRIDGE = (Reason.NODE_LOST, Reason.LOOKING_AGAIN)
 """Reasons that do not wait for a bridge: Swarm does the work, or only a read is pending."""
 
 
-def with_unstarted_changes(
+def plan_as_shown_by_status(
     plan: Plan,
     requests: Mapping[str, OperatorRequest],
     leader: str,
@@ -41,10 +41,10 @@ def with_unstarted_changes(
     conditions, holds = [], list(plan.holds)
     for planned in plan.conditions:
         name = planned.name
-        shown = planned if leader else _without_bridge(planned)
+        shown = planned if leader else _held_if_bridge_needed(planned)
         request = requests.get(name)
         if request and not request.refused:
-            shown = _with_request(shown, request, leader, obstacles.get(name, ""))
+            shown = _with_pending_request(shown, request, leader, obstacles.get(name, ""))
         conditions.append(shown)
         if shown.state == State.HELD and planned.state != State.HELD:
             # The exit code follows from the holds.
@@ -52,9 +52,9 @@ def with_unstarted_changes(
     return replace(plan, conditions=tuple(conditions), holds=tuple(holds))
 
 
-def _without_bridge(condition: Condition) -> Condition:
+def _held_if_bridge_needed(condition: Condition) -> Condition:
     """Mark a secret's rollouts as held if they need a bridge. Call this when no bridge runs."""
-    services = tuple(map(_service_without_bridge, condition.services))
+    services = tuple(map(_service_held_if_bridge_needed, condition.services))
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:
         return condition  # a failure, or another hold, ranks higher
@@ -68,7 +68,7 @@ def _without_bridge(condition: Condition) -> Condition:
     )
 
 
-def _service_without_bridge(service: ServiceCondition) -> ServiceCondition:
+def _service_held_if_bridge_needed(service: ServiceCondition) -> ServiceCondition:
     if service.state != State.ROLLING or service.reason in _NEEDS_NO_BRIDGE:
         return service
     if service.reason == Reason.ROLLING and service.phase == Phase.BUSY:
@@ -77,7 +77,7 @@ def _service_without_bridge(service: ServiceCondition) -> ServiceCondition:
     return replace(service, state=State.HELD, reason=Reason.NO_BRIDGE, message=_NO_BRIDGE_MESSAGE)
 
 
-def _with_request(
+def _with_pending_request(
     condition: Condition, request: OperatorRequest, leader: str, obstacle: str
 ) -> Condition:
     """Return a condition that names the secret's pending request, and who will carry it out."""
@@ -107,4 +107,4 @@ def _with_request(
 
 
 # Former names, which are released.
-with_who_begins = with_unstarted_changes
+with_who_begins = plan_as_shown_by_status

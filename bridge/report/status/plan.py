@@ -17,7 +17,7 @@ from bridge.model.cycle.changes import Change, ChangeKind, Forecast, PlannedMove
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.report.terminal.rows import (
@@ -65,7 +65,7 @@ def plan_summary(forecast: Forecast) -> str:
     return ", ".join(f"{counts[key]} {label}" for key, label in labels.items() if counts[key])
 
 
-def unverified_sentence(forecast: Forecast) -> str:
+def unchecked_values_sentence(forecast: Forecast) -> str:
     """Return a sentence on how many values the plan has not checked; empty if there are none."""
     count = forecast.counts["unverified"]
     if not count:
@@ -92,18 +92,18 @@ def waves_sentence(forecast: Forecast) -> str:
     return "Each wave begins when the version is good for the one before."
 
 
-def _estimate(forecast: Forecast, max_in_flight: int) -> str:
+def _duration_estimate_sentence(forecast: Forecast, max_in_flight: int) -> str:
     """Return a sentence on how long the rollouts take; empty if there are none."""
     if not forecast.duration:
         return ""
-    sentence = f"That takes about {_rounded(forecast.duration)}, including the bake"
+    sentence = f"That takes about {_rounded_duration(forecast.duration)}, including the bake"
     is_queued = forecast.counts["roll"] > max_in_flight
     if is_queued and forecast.duration >= _LONG_ROLLOUT_SECONDS:
         sentence += "; a higher `rollout.max_in_flight` shortens it"
     return f"{sentence}."
 
 
-def _rounded(seconds: float) -> str:
+def _rounded_duration(seconds: float) -> str:
     if seconds < 2 * _MINUTE:
         return f"{ceil(seconds / 5) * 5} s"
     if seconds < 2 * _HOUR:
@@ -111,13 +111,13 @@ def _rounded(seconds: float) -> str:
     return f"{seconds / _HOUR:.1f} h"
 
 
-def _remarks(forecast: Forecast, max_in_flight: int) -> list[str]:
+def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> list[str]:
     """Return the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
     lines = (
         waves_sentence(forecast),
         concurrency_sentence(forecast, max_in_flight),
-        _estimate(forecast, max_in_flight),
-        unverified_sentence(forecast),
+        _duration_estimate_sentence(forecast, max_in_flight),
+        unchecked_values_sentence(forecast),
     )
     return [line for line in lines if line]
 
@@ -168,7 +168,7 @@ def print_plan(
     print_wrapped("", console)
     head = "Plan" if forecast.changes else "Nothing to start now"
     print_wrapped(f"{head}: {plan_summary(forecast)}.", console, style="bold")
-    for line in _remarks(forecast, max_in_flight):
+    for line in _remarks_below_summary(forecast, max_in_flight):
         print_wrapped(line, console)
 
 
@@ -179,20 +179,20 @@ def _change_rows(changes: Sequence[Change], *, verbose: bool) -> Iterator[Termin
         mark, style = _MARKS[change.kind]
         if change.kind == ChangeKind.ROLL and summed:
             if change is rolls[0]:
-                yield from _summed_rows(rolls)
+                yield from _rollout_summary_rows(rolls)
             continue
         text = change.summary
         if change.kind == ChangeKind.CREATE and not change.verified:
             text += ", value not checked"
         if change.wave:
             text += f", wave {change.wave}"
-        text += _mapping_origin_suffix(change.moves, verbose=verbose)
+        text += _why_service_gets_secret_suffix(change.moves, verbose=verbose)
         yield TerminalRow(mark, change.name, text, style)
         if verbose:
             yield TerminalRow(" ", "", f"{change.reason}: {change.why}")
 
 
-def _mapping_origin_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
+def _why_service_gets_secret_suffix(moves: Sequence[PlannedMove], *, verbose: bool) -> str:
     """Return a suffix such as " (by label)", which says why a service gets its secrets.
 
     Usually the reason is that the configuration lists the service. That reason is named only if
@@ -213,7 +213,7 @@ _REQUESTERS = {
 }
 
 
-def _summed_rows(rolls: Iterable[Change]) -> Iterator[TerminalRow]:
+def _rollout_summary_rows(rolls: Iterable[Change]) -> Iterator[TerminalRow]:
     """Summarize rollouts in one row for each version change and wave, instead of one per service.
 
     Each row counts the affected services by stack.
@@ -258,14 +258,14 @@ def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[TerminalRow]:
     for hold in forecast.holds:
         subject = (hold.secret, hold.service) if verbose or hold.service else ()
         holds_by_cause.setdefault((hold.reason, hold.message, *subject), []).append(hold)
-    yield from _with_steps(holds_by_cause.values(), forecast, "!", HELD)
+    yield from _hold_and_to_do_rows(holds_by_cause.values(), forecast, "!", HELD)
 
 
 def _notice_rows(forecast: Forecast) -> Iterator[TerminalRow]:
-    return _with_steps(([notice] for notice in forecast.notices), forecast, "i")
+    return _hold_and_to_do_rows(([notice] for notice in forecast.notices), forecast, "i")
 
 
-def _with_steps(
+def _hold_and_to_do_rows(
     groups: Iterable[Sequence[Hold]], forecast: Forecast, mark: str, style: str = ""
 ) -> Iterator[TerminalRow]:
     """Yield a row for each group of similar holds, followed by a row with its "To do" advice.
@@ -328,7 +328,7 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
         items = [_markdown_item(row) for row in rows]
         if items:
             lines += [f"**{title}**", "", *items, ""]
-    lines += _remarks(forecast, max_in_flight) or (
+    lines += _remarks_below_summary(forecast, max_in_flight) or (
         [] if forecast.changes else [_no_changes_line(forecast)]
     )
     return "\n".join(lines).rstrip("\n") + "\n"
@@ -345,8 +345,10 @@ def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
     summed: list[tuple[TerminalRow, str]] = []
     if len(rolls) > MAX_ROLLS_LISTED:
         changes = [change for change in changes if change.kind != ChangeKind.ROLL]
-        by_reason = grouped((change.reason, change) for change in rolls)
-        summed = [(row, why) for why, group in by_reason.items() for row in _summed_rows(group)]
+        by_reason = group_by_key((change.reason, change) for change in rolls)
+        summed = [
+            (row, why) for why, group in by_reason.items() for row in _rollout_summary_rows(group)
+        ]
     single = zip(_change_rows(changes, verbose=False), (c.reason for c in changes), strict=True)
     yield "| | what | change | why |"
     yield "| --- | --- | --- | --- |"
@@ -416,6 +418,6 @@ def _cause_json(
 
 # Former names, which are released.
 summary = plan_summary
-unverified = unverified_sentence
+unverified = unchecked_values_sentence
 in_turn = concurrency_sentence
 in_waves = waves_sentence

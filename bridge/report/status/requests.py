@@ -29,7 +29,9 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
         answer for answer in status.answers if now - parse_seconds(answer.at) < ANSWER_SHOWN_SECONDS
     ]
     if name:
-        recent = [answer for answer in recent if {"", name} & _secrets_in(answer.request)]
+        recent = [
+            answer for answer in recent if {"", name} & _secret_names_in_request(answer.request)
+        ]
     undone = [
         answer for answer in recent[MAX_ANSWERS_SHOWN:] if answer.result != RequestResult.DONE
     ]
@@ -40,5 +42,5 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
         )
 
 
-def _secrets_in(request: str) -> set[str]:
+def _secret_names_in_request(request: str) -> set[str]:
     return set(request.partition(" ")[2].split(","))

@@ -13,13 +13,13 @@ from rich.text import Text
 
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import rounded_duration_text, timestamp
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
-    step_for_unchecked,
+    step_for_unchecked_credential,
     without_lease_ids,
 )
 from bridge.report.status.messages import (
@@ -51,15 +51,15 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "unused": list(condition.unused),
                 "running_name": _docker_name(condition.running_name),
                 "unused_names": [name.short for name in condition.unused_names],
-                "created": _time(condition.created),
+                "created": _timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
-                "to_do": _to_do(condition),
-                "stale_deploy": _stale_deploy(condition),
+                "to_do": _to_do_text(condition),
+                "stale_deploy": _stale_deploy_message(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
-                "overdue_at": _time(condition.overdue_at),
-                "changed": _time(condition.changed),
+                "overdue_at": _timestamp_or_none(condition.overdue_at),
+                "changed": _timestamp_or_none(condition.changed),
                 "leases": [_lease_json(lease) for lease in condition.leases],
                 "services": [
                     {
@@ -71,7 +71,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                         "message": service.message,
                         "tasks_ready": service.tasks[0] if service.tasks else None,
                         "tasks_desired": service.tasks[1] if service.tasks else None,
-                        "changed": _time(service.changed),
+                        "changed": _timestamp_or_none(service.changed),
                         "asked_by": service.asked_by,
                         "phase": service.phase,
                         "failure": asdict(service.failure) if service.failure else None,
@@ -88,13 +88,13 @@ def _docker_name(name: VersionName | None) -> str | None:
     return name.docker_name if name else None
 
 
-def _stale_deploy(condition: Condition) -> str | None:
+def _stale_deploy_message(condition: Condition) -> str | None:
     if condition.reason == Reason.STALE_DEPLOY:
         return condition.message
     return next((f.message for f in condition.outranked if f.reason == Reason.STALE_DEPLOY), None)
 
 
-def _to_do(condition: Condition) -> str:
+def _to_do_text(condition: Condition) -> str:
     return "" if condition.state == State.ROLLING else next_step(without_lease_ids(condition))
 
 
@@ -109,14 +109,14 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
         "next": lease.next,
         "message": lease.because,
         "because": lease.because,
-        "lease_ends": _time(lease.lease_ends),
-        "custody_ends": _time(lease.custody_ends),
-        "hard_end": _time(lease.hard_end),
-        "next_at": _time(lease.next_at),
+        "lease_ends": _timestamp_or_none(lease.lease_ends),
+        "custody_ends": _timestamp_or_none(lease.custody_ends),
+        "hard_end": _timestamp_or_none(lease.hard_end),
+        "next_at": _timestamp_or_none(lease.next_at),
     }
 
 
-def _time(at: float | None) -> str | None:
+def _timestamp_or_none(at: float | None) -> str | None:
     return None if at is None else timestamp(at)
 
 
@@ -156,29 +156,31 @@ def print_status(
         spare = ("CHANGED", "AGE", "TTL", *_EXPIRY_TITLES.values(), "REASON", "TASKS")
         print_table(_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
-    lines = list(_omitted_lines(len(conditions) - len(shown), len(shown)))
+    lines = list(_omitted_secrets_lines(len(conditions) - len(shown), len(shown)))
     lines += overview_lines(conditions, holds)
     lines += _outage_lines(conditions, holds, now)
     for condition in shown:
         if condition.state != State.ROLLING:  # a rotation has its one line already
             lines += lease_lines(condition, now)
-    lines += unchecked_lines(conditions)
-    lines += still_needed_lines(conditions)
+    lines += unchecked_credential_lines(conditions)
+    lines += do_not_revoke_warnings(conditions)
     lines += _overdue_and_unused_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
         print_wrapped(line, console)
 
 
-def unchecked_lines(conditions: Iterable[Condition]) -> Iterator[str]:
+def unchecked_credential_lines(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield lines that say why some credentials are not tested, although ``precheck`` is set.
 
     Secrets with the same cause share a line. A "To do" line follows if one of them is ``Synced``
     and has no other advice.
     """
-    for why, alike in grouped((c.unchecked, c) for c in conditions if c.unchecked).items():
+    for why, alike in group_by_key((c.unchecked, c) for c in conditions if c.unchecked).items():
         yield f"{abbreviated_list([condition.name for condition in alike])}: {why.message}"
         idle = [c for c in alike if c.state == State.SYNCED and not next_step(c)]
-        if idle and (step := step_for_unchecked(idle[0], name="NAME" if alike[1:] else "")):
+        if idle and (
+            step := step_for_unchecked_credential(idle[0], name="NAME" if alike[1:] else "")
+        ):
             yield f"  To do: {step}"
 
 
@@ -190,20 +192,22 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
-    unused = [_unused_text(c) for c in conditions if c.unused or c.unused_names]
+    unused = [_unused_versions_text(c) for c in conditions if c.unused or c.unused_names]
     if unused:
         names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
         yield f"Unused: {names}. You can revoke these values, except fields that did not change."
 
 
-def still_needed_lines(conditions: Iterable[Condition]) -> Iterator[str]:
+def do_not_revoke_warnings(conditions: Iterable[Condition]) -> Iterator[str]:
     """Yield a warning against revoking the former values of rotations that are not finished."""
-    if names := [_full_name(c, name) for c in conditions for name in _still_needed(c)]:
+    if names := [
+        _full_version_name(c, name) for c in conditions for name in _former_versions_still_needed(c)
+    ]:
         pronoun = "them" if names[1:] else "it"
         yield f"Do not revoke {abbreviated_list(names)} yet. Services may still need {pronoun}."
 
 
-def _still_needed(condition: Condition) -> list[VersionName]:
+def _former_versions_still_needed(condition: Condition) -> list[VersionName]:
     if condition.state == State.SYNCED or not condition.services:
         return []
     if condition.leases or condition.has_lost_credential:
@@ -216,13 +220,13 @@ def _still_needed(condition: Condition) -> list[VersionName]:
     return list(dropwhile(lambda name: name.number not in in_use, former)) or former
 
 
-def _unused_text(condition: Condition) -> str:
+def _unused_versions_text(condition: Condition) -> str:
     """Return a secret's unused versions, as in ``db_v8 (version 1 in Vault), db_v2``."""
     names = condition.unused_names or tuple(map(VersionName, condition.unused))
-    return ", ".join(_full_name(condition, name) for name in names)
+    return ", ".join(_full_version_name(condition, name) for name in names)
 
 
-def _full_name(condition: Condition, name: VersionName) -> str:
+def _full_version_name(condition: Condition, name: VersionName) -> str:
     if name.docker_name:
         return str(name)
     if condition.has_files:  # no Docker secret is called like the whole version
@@ -237,7 +241,7 @@ def _is_up_to_date(condition: Condition) -> bool:
     return condition.reason == Reason.UP_TO_DATE and services and not has_warning
 
 
-def _omitted_lines(count: int, shown: int) -> Iterator[str]:
+def _omitted_secrets_lines(count: int, shown: int) -> Iterator[str]:
     """Yield a line that counts the secrets omitted from the table, if there are any."""
     if count:
         which = f"{count} more secrets are" if shown else f"All {count} secrets are"
@@ -297,7 +301,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
             table.add_row(
                 Text(f"  {service.name}"),
                 "",
-                _running_cell(service.shown_version, service.version),
+                _running_version_cell(service.shown_version, service.version),
                 state_cell(service),
                 service.reason,
                 task_count_text(service),
@@ -313,18 +317,18 @@ def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[
     return [
         Text(condition.name, style="bold"),
         short_name(None, condition.vault_version),
-        _running_cell(running, condition.running_version),
-        _state(condition.state) + (", unchecked" if condition.unchecked else ""),
+        _running_version_cell(running, condition.running_version),
+        _styled_state(condition.state) + (", unchecked" if condition.unchecked else ""),
         condition.reason,
         "",
         age_text(condition.changed, now),
-        *([_lease_left(condition, now)] if leased else []),
+        *([_remaining_lease_time_text(condition, now)] if leased else []),
         Text(age_text(condition.created, now), style=HELD if condition.overdue else ""),
-        *([kept, _time(condition.created) or "-"] if wide else []),
+        *([kept, _timestamp_or_none(condition.created) or "-"] if wide else []),
     ]
 
 
-def _running_cell(name: str, number: int | None) -> str:
+def _running_version_cell(name: str, number: int | None) -> str:
     """Return the cell of the column RUNNING, in which a hand-made Docker secret is marked as such.
 
     Otherwise a hand-made ``key_v2`` would look like Vault's ``v2`` in the column beside it.
@@ -337,7 +341,7 @@ def task_count_text(service: ServiceCondition) -> str:
     return "{}/{}".format(*service.tasks) if service.tasks else "-"
 
 
-def _lease_left(condition: Condition, now: float) -> str:
+def _remaining_lease_time_text(condition: Condition, now: float) -> str:
     """Return how long the credential of the running version remains valid if nobody renews it."""
     lease = condition.running_lease
     if lease is None or lease.expires is None or condition.has_lost_credential:
@@ -354,19 +358,20 @@ def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> li
     """
     lines: list[str] = []
     for lease in condition.leases:
-        parts = _credential_names(lease)
+        parts = _credential_identifiers(lease)
         if lease.expires is not None and lease.expires > now:
             parts.append(_expiry_phrase(lease).format(rounded_duration_text(lease.expires - now)))
         step = f"{', '.join(parts)}. Next, {lease.next}" if parts else lease.next
         if lease.next_at is not None and lease.next_at != lease.expires:
             step += f" in {rounded_duration_text(lease.next_at - now)}"
-        if cause := lease_step_reason(lease):
+        if cause := why_next_lease_action_is_due(lease):
             step += f" ({cause})"
         name = condition.name_of(lease.version)
         lines.append(f"{condition.name} {name.short}: {step}")
         if limits:
             lines += [
-                f"  {text} in {rounded_duration_text(at - now)}" for text, at in other_limits(lease)
+                f"  {text} in {rounded_duration_text(at - now)}"
+                for text, at in max_ttl_and_custody_expiries(lease)
             ]
     return lines
 
@@ -377,7 +382,7 @@ def _expiry_phrase(lease: LeaseCondition) -> str:
     return _EXPIRY_PHRASES[lease.invalidated_by]
 
 
-def lease_step_reason(lease: LeaseCondition) -> str:
+def why_next_lease_action_is_due(lease: LeaseCondition) -> str:
     """Return the reason for the bridge's next action on a credential, such as replacing it.
 
     If the reason is an approaching expiry, the text omits the time of that expiry, because the
@@ -391,7 +396,7 @@ def lease_step_reason(lease: LeaseCondition) -> str:
     return _BEFORE_EXPIRY[lease.invalidated_by]
 
 
-def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
+def max_ttl_and_custody_expiries(lease: LeaseCondition) -> list[tuple[str, float]]:
     """Return when a lease reaches its maximum TTL, and when its custody token expires.
 
     Each result is a pair of a description and a time. There are none for a lease that is being
@@ -407,7 +412,7 @@ def other_limits(lease: LeaseCondition) -> list[tuple[str, float]]:
     return limits
 
 
-def _credential_names(lease: LeaseCondition) -> list[str]:
+def _credential_identifiers(lease: LeaseCondition) -> list[str]:
     """Return the texts that identify a credential: its static role, serial number and user.
 
     The lease id is never included, because it could be used to revoke the credential.
@@ -417,7 +422,7 @@ def _credential_names(lease: LeaseCondition) -> list[str]:
     return role + ([f"user {lease.user}"] if lease.user else [])
 
 
-def _state(state: State) -> Text:
+def _styled_state(state: State) -> Text:
     return Text(state, style=STYLE_BY_STATE[state])
 
 
@@ -425,7 +430,7 @@ def state_cell(service: ServiceCondition) -> Text:
     """Return a service's state as a cell of a table."""
     if service.shown_state != service.state:
         return Text(service.shown_state, style=FAILED if service.failure else HELD)
-    return _state(service.state)
+    return _styled_state(service.state)
 
 
 def age_text(created: float | None, now: float) -> str:
@@ -460,10 +465,11 @@ def first_expiry_sentence(conditions: Iterable[Condition], now: float) -> str:
 
 
 # Former names, which are released.
+other_limits = max_ttl_and_custody_expiries
 words_of = message_and_step_lines
 tasks_of = task_count_text
 lease_words = lease_lines
-cause_of_step = lease_step_reason
+cause_of_step = why_next_lease_action_is_due
 state_of = state_cell
 age = age_text
 first_end = first_expiry_sentence

@@ -36,7 +36,7 @@ def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> T
         hidden = len(rolls) - room + 1
         rolls, others = rolls[: room - 1], [f"and {counted(hidden, 'more service')}", *others]
     names, tasks = (
-        name_width(progress, width),
+        name_column_width(progress, width),
         max((len(_task_counts(roll)) for roll in rolls), default=0),
     )
     lines = [roll_line(roll, now, names, tasks) for roll in rolls]
@@ -61,7 +61,7 @@ def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
         )
 
 
-def name_width(progress: LiveProgress, width: int) -> int:
+def name_column_width(progress: LiveProgress, width: int) -> int:
     """Return the width of the services' names on a terminal of this width."""
     return max(_NARROWEST, min(progress.widest, _WIDEST, width // 3))
 
@@ -112,3 +112,7 @@ def _duration(seconds: float) -> str:
     if minutes < 60:  # noqa: PLR2004
         return f"{minutes}m{rest:02}s" if minutes else f"{rest}s"
     return f"{minutes // 60}h{minutes % 60:02}m"
+
+
+# Former names, which are released.
+name_width = name_column_width

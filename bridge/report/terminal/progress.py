@@ -99,24 +99,28 @@ def updated_progress(
     plan, swarm = report.plan, report.world.swarm
     conditions = [c for c in plan.conditions if only in ("", c.name)]
     services = _by_service(conditions)
-    rolls = {} if plan.finished else _rolls(services, swarm, instance, before.rolls)
-    turns, waits = _queued_services(services, rolls), _other_waits(conditions, rolls)
+    rolls = (
+        {}
+        if plan.finished
+        else _rollout_progress_by_service(services, swarm, instance, before.rolls)
+    )
+    turns, waits = _queued_services(services, rolls), _other_waiting_messages(conditions, rolls)
     if not (rolls or turns or waits) and plan.rolling:
-        waits = tuple(_retirement_lines(conditions))
+        waits = tuple(_replaced_credential_lines(conditions))
     mirrored = {m.id: m for c in conditions for m in swarm.versions_of(instance, c.name)}
     return LiveProgress(
         rolls=rolls,
         turns=turns,
         waits=waits,
         ended=tuple(_finished_rolls(before.rolls, rolls, services, swarm, report.at)),
-        created=tuple(_created_without_service(before.mirrored, mirrored, conditions)),
+        created=tuple(_new_secrets_without_service(before.mirrored, mirrored, conditions)),
         leader=report.leader,
         widest=max(map(len, services), default=0),
         mirrored=frozenset(mirrored),
     )
 
 
-def _created_without_service(
+def _new_secrets_without_service(
     before: frozenset[str] | None,
     now: Mapping[str, SecretVersion],
     conditions: Collection[Condition],
@@ -147,7 +151,7 @@ def _by_service(conditions: Collection[Condition]) -> _Conditions:
     return by_service
 
 
-def _rolls(
+def _rollout_progress_by_service(
     services: _Conditions, swarm: SwarmView, instance: str, before: Mapping[str, RollProgress]
 ) -> dict[str, RollProgress]:
     """Return the progress of each running rollout, by the name of the service.
@@ -157,12 +161,12 @@ def _rolls(
     """
     rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
-        service, condition = swarm.service_by_name.get(name), _most_relevant(conditions)
+        service, condition = swarm.service_by_name.get(name), _most_relevant_condition(conditions)
         begun = (
             _target_versions(service, conditions, swarm, instance) if service and condition else []
         )
         if service and condition and begun:
-            roll, former = _roll(service, condition, begun, swarm), before.get(name)
+            roll, former = _rollout_progress(service, condition, begun, swarm), before.get(name)
             if roll.back and former:
                 roll = replace(roll, move=former.move, began=former.began)
             rolls[name] = roll
@@ -181,7 +185,7 @@ def _target_versions(
     return [version for version in begun if version.id in service.secret_ids] or begun
 
 
-def _roll(
+def _rollout_progress(
     service: Service, condition: ServiceCondition, begun: list[SecretVersion], swarm: SwarmView
 ) -> RollProgress:
     targets = frozenset(version.id for version in begun)
@@ -209,11 +213,11 @@ def _roll(
         targets=targets,
         back=is_rollback,
         bakes=condition.phase == Phase.BAKING,
-        note=_note(condition, is_rollback=is_rollback),
+        note=_progress_note(condition, is_rollback=is_rollback),
     )
 
 
-def _most_relevant(conditions: _ServiceConditions) -> ServiceCondition | None:
+def _most_relevant_condition(conditions: _ServiceConditions) -> ServiceCondition | None:
     """Pick the condition that best describes a service, which has one for each of its secrets.
 
     That is the first one in the state ``Rolling``, or else the first that is not ``Synced``. The
@@ -226,10 +230,10 @@ def _most_relevant(conditions: _ServiceConditions) -> ServiceCondition | None:
 def _failure_cause(conditions: _ServiceConditions) -> ServiceCondition | None:
     """Return the condition that explains why a roll did not succeed, preferring a failure."""
     failed = (c for c in conditions.values() if c.state == State.DEGRADED)
-    return next(failed, None) or _most_relevant(conditions)
+    return next(failed, None) or _most_relevant_condition(conditions)
 
 
-def _note(condition: ServiceCondition, *, is_rollback: bool) -> str:
+def _progress_note(condition: ServiceCondition, *, is_rollback: bool) -> str:
     if is_rollback:
         return "failed, is rolled back"
     if condition.state == State.DEGRADED:
@@ -283,7 +287,9 @@ _QUEUED = (Reason.WAITING_FOR_TURN, Reason.NEW_VERSION)
 """Reasons for which a service is rolled later, and not now."""
 
 
-def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> tuple[str, ...]:
+def _other_waiting_messages(
+    conditions: Collection[Condition], rolls: Collection[str]
+) -> tuple[str, ...]:
     """Return a line for each ``Rolling`` secret or service that the display does not yet show.
 
     Running rollouts, and services that wait for their turn, have their own lines and are left out.
@@ -299,7 +305,7 @@ def _other_waits(conditions: Collection[Condition], rolls: Collection[str]) -> t
     return tuple(lines)
 
 
-def _retirement_lines(conditions: Collection[Condition]) -> Iterator[str]:
+def _replaced_credential_lines(conditions: Collection[Condition]) -> Iterator[str]:
     """Yield a line for each replaced credential, with what the bridge does to it next.
 
     These lines are shown only if nothing else is waited for.

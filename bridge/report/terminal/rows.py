@@ -99,12 +99,12 @@ def print_table(table: Table, console: Console, spare: Iterable[str] = ()) -> No
         console.width = width
         return
     # rich's layout takes 2 ms for each row, and without a terminal nothing has to fit.
-    columns = [_padded(column) for column in table.columns]
+    columns = [_padded_cells(column) for column in table.columns]
     lines = ("  ".join(cells).rstrip() for cells in zip(*columns, strict=True))
     console.print(Segments(Segment(f"{line}\n") for line in lines), soft_wrap=True)
 
 
-def _padded(column: Column) -> list[str]:
+def _padded_cells(column: Column) -> list[str]:
     cells = [encode.line(str(cell)) for cell in (column.header, *column.cells)]
     width = max(map(cell_len, cells))
     pad = str.rjust if column.justify == "right" else str.ljust

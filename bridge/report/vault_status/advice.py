@@ -10,8 +10,12 @@ from dataclasses import dataclass
 
 from bridge import encode
 from bridge.decide.commands.vault_requests import FIELDS_BY_COMMAND
-from bridge.decide.status.advice import advice_steps_for, join_steps, steps_for_unchecked
-from bridge.model.advice.sentences import linked_sentences, operator_sentence, step_sentence
+from bridge.decide.status.advice import (
+    advice_for_unchecked_credential,
+    advice_steps_for,
+    join_steps,
+)
+from bridge.model.advice.sentences import operator_sentence, sentences_with_then_or, step_sentence
 from bridge.model.advice.step import (
     Command,
     ReplaceIssuer,
@@ -123,7 +127,7 @@ class VaultUserAdviser:
         gates = [
             reason for reason in Reason if reason in holds and reason.family == ReasonFamily.GATE
         ]
-        cause = _cause_of_steps(condition, gates)
+        cause = _reason_to_advise_on(condition, gates)
         steps = advice_steps_for(condition, cause, gates=gates) if cause else ()
         # The steps for a hold or a failure come first; those for a mere warning come last.
         is_stuck = bool(steps) and condition.state in (State.HELD, State.DEGRADED)
@@ -134,7 +138,7 @@ class VaultUserAdviser:
             warning_steps = steps if is_warned else ()
             return self.advice_from_steps(join_steps((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
-            return self.advice_from_steps(steps_for_unchecked(condition), None)
+            return self.advice_from_steps(advice_for_unchecked_credential(condition), None)
         return self.advice_from_steps(steps, cause)
 
     def advice_from_steps(self, steps: Steps, cause: Reason | None = None) -> Advice:
@@ -142,7 +146,7 @@ class VaultUserAdviser:
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
             # The reader can act without a look into the swarm.
-            steps = tuple(step for step in steps if not _only_shows(step))
+            steps = tuple(step for step in steps if not _is_read_only_command(step))
         if not steps:
             return Advice()
         service = sole_affected_service(condition, cause) if cause else ""
@@ -156,21 +160,21 @@ class VaultUserAdviser:
             )
             return f"ask {addressed} to {text}" if addressed not in ("", before) else text
 
-        *lines, last = linked_sentences(steps, sentence_of)
+        *lines, last = sentences_with_then_or(steps, sentence_of)
         lines.append(with_deadline(last, condition))
-        if cause and _endangers_former_value(cause, condition):
+        if cause and _must_warn_against_revoking(cause, condition):
             lines.append("Do not revoke the former value")
         needed = [step for step in steps if not step.optional]
-        brief = self._in_brief(needed[0]) if needed else ""
+        brief = self._short_step_text(needed[0]) if needed else ""
         return Advice(". ".join(lines), brief, tuple(lines))
 
-    def _in_brief(self, step: Step) -> str:
+    def _short_step_text(self, step: Step) -> str:
         if self._who_must_act(step):
             is_in_vault = step.by == Owner.VAULT
             return "ask Vault's administrators" if is_in_vault else "ask the swarm's operators"
         if isinstance(step.action, Wait):
             return "wait"
-        return _RERUN_PIPELINE if self._is_for_pipeline(step) else step.text
+        return _RERUN_PIPELINE if self._is_write_by_pipeline(step) else step.text
 
     def _who_must_act(self, step: Step) -> str:
         """Return whom to ask for a step; empty if a user with access only to Vault can take it."""
@@ -178,7 +182,7 @@ class VaultUserAdviser:
             return ""
         return _OWNER_NAMES.get(step.by, "")
 
-    def _is_for_pipeline(self, step: Step) -> bool:
+    def _is_write_by_pipeline(self, step: Step) -> bool:
         return isinstance(step.action, Write) and SourceTrait.PIPELINE in traits_of(
             self.condition.kind
         )
@@ -186,31 +190,31 @@ class VaultUserAdviser:
     def _sentence_with_vault_command(self, step: Step) -> str | None:
         """Return a step with its ``vault`` command; None if it has none."""
         if isinstance(step.action, Command):
-            return self._request(step, step.action)
+            return self._sentence_with_vault_request(step, step.action)
         if self.secret is None:
             return None
         source = self.secret.source
         match step.action:
-            case Write() if self._is_for_pipeline(step):
+            case Write() if self._is_write_by_pipeline(step):
                 text = step_sentence(Step(_RERUN_PIPELINE, when=step.when))
                 return f"{text}: it writes a new lease to {source}"
             case Write(corrects):
                 # `put` would drop the path's other fields, and `patch` needs a current version.
                 command = "put" if _lacks_current_version(self.condition) else "patch"
-                text = step_sentence(step, f"{_kv_cli(command, source)} @fields.json")
+                text = step_sentence(step, f"{_vault_kv_command(command, source)} @fields.json")
                 if corrects and self.good:
-                    restore = _kv_cli("rollback", source, f"-version={self.good}")
+                    restore = _vault_kv_command("rollback", source, f"-version={self.good}")
                     good = self.condition.name_of(self.good)
                     text += f". Or go back to {good}, unless it has leaked: `{restore}`"
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"
-                return step_sentence(step, _kv_cli("undelete", source, flag))
+                return step_sentence(step, _vault_kv_command("undelete", source, flag))
             case ReplaceIssuer() if isinstance(source, PkiRole):
-                return _replace_issuer(step, source)
+                return _replace_issuer_sentence(step, source)
         return None
 
-    def _request(self, step: Step, command: Command) -> str | None:
+    def _sentence_with_vault_request(self, step: Step, command: Command) -> str | None:
         """Return the sentence for a step, with a write to Vault in place of its bridge command.
 
         That command needs access to the swarm, but the user can request the same by writing to the
@@ -220,7 +224,7 @@ class VaultUserAdviser:
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None
         if command == Command("rotate") and rotate_on:
-            return step_sentence(step, f"{_kv_cli('put', rotate_on)} reason=rotate")
+            return step_sentence(step, f"{_vault_kv_command('put', rotate_on)} reason=rotate")
         if self.requests is None or command.name not in FIELDS_BY_COMMAND:
             return None
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
@@ -232,7 +236,7 @@ class VaultUserAdviser:
         return f"{step_sentence(step)}: {self.requests.command(command.name, name, *flags)}"
 
 
-def _cause_of_steps(condition: Condition, gates: list[Reason]) -> Reason | None:
+def _reason_to_advise_on(condition: Condition, gates: list[Reason]) -> Reason | None:
     """Choose the reason that the advice on a secret should address; None if nobody has to act."""
     is_stuck = condition.state in (State.HELD, State.DEGRADED)
     if is_stuck or condition.cause or condition.reason == Reason.STALE_DEPLOY:
@@ -253,11 +257,11 @@ def _lacks_current_version(condition: Condition) -> bool:
     return not reasons.isdisjoint((Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED))
 
 
-def _only_shows(step: Step) -> bool:
+def _is_read_only_command(step: Step) -> bool:
     return isinstance(step.action, Shell) and step.action.only_shows
 
 
-def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
+def _must_warn_against_revoking(cause: Reason, condition: Condition) -> bool:
     """Return whether the advice must warn against revoking the former value.
 
     If a new version has failed, has bad content or is set aside, services stay on the former value.
@@ -272,7 +276,7 @@ def _endangers_former_value(cause: Reason, condition: Condition) -> bool:
     return is_bad and has_former and not condition.unrevoked
 
 
-def _replace_issuer(step: Step, role: PkiRole) -> str:
+def _replace_issuer_sentence(step: Step, role: PkiRole) -> str:
     if role.issuer_ref:
         return (
             f"create a valid issuer in {role.mount}/. Then {ASK_OPERATORS} name it in `issuer_ref`"
@@ -283,7 +287,7 @@ def _replace_issuer(step: Step, role: PkiRole) -> str:
     return step_sentence(step, patch)
 
 
-def _kv_cli(command: str, source: Source, *flags: str) -> str:
+def _vault_kv_command(command: str, source: Source, *flags: str) -> str:
     path = f"{source.mount}/{source.place}"
     return encode.shell("vault", "kv", command, *_namespace_flag(source), *flags, path)
 

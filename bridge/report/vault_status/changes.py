@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.decide.context import Context
-from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -66,17 +66,19 @@ class ChangeTracker:
         keys = self._links.index_configuration(resolved.secrets)
         keys |= self._links.index_swarm(world.swarm)
         self._note_deletion_times(latest[0].vault if latest else None, world.vault)
-        if latest is None or needs_full_decision(latest[0], after):
+        if latest is None or must_decide_all_secrets(latest[0], after):
             return None
         before, former_plan = latest
-        keys.update(changed_input_keys(before, after), _changed_in_plan(former_plan, plan))
-        keys.update(self._deleted_between(before.vault.as_of, world.vault.as_of))
+        keys.update(keys_of_changed_inputs(before, after), _keys_changed_in_plan(former_plan, plan))
+        keys.update(self._paths_with_deletion_between(before.vault.as_of, world.vault.as_of))
         if world.swarm.as_of != before.swarm.as_of:
             keys.update(
                 _time_dependent_keys(world, plan, min(before.swarm.as_of, world.swarm.as_of))
             )
         touched = self._links.group_of(keys, at_rest=lambda _: True)
-        return touched | LinkedObjects(frozenset((*also, *_changed_conditions(former_plan, plan))))
+        return touched | LinkedObjects(
+            frozenset((*also, *_keys_of_changed_conditions(former_plan, plan)))
+        )
 
     def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
         """Return the secrets and services on which the status of the ``touched`` ones depends."""
@@ -94,7 +96,7 @@ class ChangeTracker:
             if times:
                 self._deletion_times[source] = times
 
-    def _deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
+    def _paths_with_deletion_between(self, earlier: float, later: float) -> Iterator[Source]:
         """Yield the KV paths with a version whose deletion time lies between the two times.
 
         ``delete_version_after`` hides a version at that time, without any change to the metadata.
@@ -104,13 +106,13 @@ class ChangeTracker:
                 yield source
 
 
-def _changed_conditions(before: Plan, after: Plan) -> Iterator[Key]:
+def _keys_of_changed_conditions(before: Plan, after: Plan) -> Iterator[Key]:
     if before.conditions != after.conditions:
         by_name = ({c.name: c for c in plan.conditions} for plan in (before, after))
         yield from map(secret_key, changed_keys(*by_name))
 
 
-def _changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
+def _keys_changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
     yield from map(service_key, changed_keys(before.rollouts, after.rollouts))
     yield from before.unconfirmed ^ after.unconfirmed
 

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.services.unknown_kind import unconfirmed_blocks_wait
+from bridge.decide.services.unknown_kind import must_wait_until_version_is_confirmed
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.use import (
-    has_run_on,
-    ids_with_needed_value,
-    must_delay_success,
-    same_value_ids,
+    has_service_run_version,
+    may_be_in_crash_loop,
+    version_ids_with_needed_value,
+    version_ids_with_same_value,
 )
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, ServiceCondition
@@ -33,7 +33,7 @@ from bridge.report.vault_status.documents import Certificate, FormerValueState
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
 
 
-def complete_version(
+def fully_rolled_out_version(
     condition: Condition,
     versions: Sequence[SecretVersion],
     swarm: SwarmView,
@@ -68,9 +68,9 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
 def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
-    if unconfirmed_blocks_wait(version, swarm):
+    if must_wait_until_version_is_confirmed(version, swarm):
         return True  # some service's tasks have only exited with 0, which proves nothing
-    if must_delay_success(version, swarm, swarm.as_of):
+    if may_be_in_crash_loop(version, swarm, swarm.as_of):
         return True  # tasks may be crashing, which another secret's rollout can hide
     # A synced secret only warns of earlier losses, which are replaced.
     only_warns = (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
@@ -87,10 +87,12 @@ def _runs_version(
     service = swarm.service_by_name.get(condition.name)
     if service is None or version.id not in service.secret_ids or version.is_rolling_to(service.id):
         return False
-    return _tasks_have(service, version, swarm, rollout.resting if rollout else 0)
+    return _all_tasks_run_version(service, version, swarm, rollout.resting if rollout else 0)
 
 
-def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, resting: int) -> bool:
+def _all_tasks_run_version(
+    service: Service, version: SecretVersion, swarm: SwarmView, resting: int
+) -> bool:
     tasks = [
         t
         for t in swarm.tasks_by_service.get(service.id, ())
@@ -99,7 +101,7 @@ def _tasks_have(service: Service, version: SecretVersion, swarm: SwarmView, rest
     if any(version.id not in task.secret_ids for task in tasks):
         return False  # such as a task with the hand-made secret from before the bridge
     if service.update_would_rerun:
-        return version.is_rollout_complete or has_run_on(service, version, swarm)
+        return version.is_rollout_complete or has_service_run_version(service, version, swarm)
     up = sum(task.running and not task.lost for task in tasks) + resting
     return version.is_rollout_complete and up >= service.desired_tasks
 
@@ -121,14 +123,14 @@ def former_value_state(
     if not complete.leased and not any(_is_used_or_aliased(v, complete, swarm) for v in versions):
         return "none"  # without a service no version becomes good, and none is marked as unused
     others = [version for version in versions if version.identity != complete.identity]
-    if _repeats_the_value(complete, versions):
+    if _repeats_previous_value(complete, versions):
         return "unchanged"
     if versions_not_yet_revocable(complete, versions, swarm):
         return "in use"
-    return "unused" if others or _had_a_generation_before(complete) else "none"
+    return "unused" if others or _has_earlier_generation(complete) else "none"
 
 
-def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
+def _repeats_previous_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
     """Return whether a version has the value that services had before it."""
     # After `vault kv rollback` the preceding version is the bad one, which was never proved.
     replaced = next(
@@ -147,12 +149,12 @@ def _repeats_the_value(complete: SecretVersion, versions: Sequence[SecretVersion
     return bool(complete.alike) and complete.content_dates.unchanged
 
 
-def _had_a_generation_before(version: SecretVersion) -> bool:
+def _has_earlier_generation(version: SecretVersion) -> bool:
     # A generation is pruned as soon as its credential has ended, so only the number shows it.
     return version.identity.source.leased and version.identity.version > 1
 
 
-def replaced_number(
+def replaced_version_number(
     complete: SecretVersion | None, versions: Sequence[SecretVersion]
 ) -> int | None:
     """Return the number of the version whose value the latest finished rotation has replaced.
@@ -172,7 +174,7 @@ def replaced_number(
         return complete.replaces[0].number or None  # it was pruned before the versions in between
     if replaced is None or replaced.identity.is_hand_made:
         return None
-    return replaced.as_replaced_entry(complete.identity).number
+    return replaced.as_replaced_version(complete.identity).number
 
 
 def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
@@ -181,7 +183,7 @@ def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: 
     return version.id in swarm.aliased_ids and version.id != complete.id
 
 
-def value_before_latest_rotation(
+def state_of_value_before_rotation(
     complete: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> FormerValueState:
     """Return whether the value from before the last real change of content may be revoked.
@@ -209,7 +211,7 @@ def versions_not_yet_revocable(
     """
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
-    needed = ids_with_needed_value(complete, others, swarm, swarm.as_of)
+    needed = version_ids_with_needed_value(complete, others, swarm, swarm.as_of)
     return [version for version in others if not _is_retired(version, complete, needed)]
 
 
@@ -231,7 +233,7 @@ def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersio
     version. Values that differ only in a trailing newline count as the same.
     """
     copies = [version for version in versions if version.identity == complete.identity]
-    return set[str]().union(*(same_value_ids(copy, versions) for copy in copies))
+    return set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
 
 
 def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collection[str]) -> bool:
@@ -276,6 +278,7 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
 
 
 # Former names, which are released.
+complete_version = fully_rolled_out_version
 former_value = former_value_state
-value_before_since = value_before_latest_rotation
+value_before_since = state_of_value_before_rotation
 unretired = versions_not_yet_revocable

@@ -269,11 +269,13 @@ class HeartbeatDocument:
     poll_period: int | None = None
     outdated_names: str | None = None
 
-    def vouches_for(self, key: str) -> bool:
+    def confirms_up_to_date(self, key: str) -> bool:
         """Return whether the document ``key`` was up to date when this heartbeat was written."""
         if ALL in self.outdated and self.outdated_names:
             return f" {key} " not in f" {self.outdated_names} "
         return ALL not in self.outdated and key not in self.outdated
+
+    vouches_for = confirms_up_to_date  # released name
 
 
 _T = TypeVar("_T")

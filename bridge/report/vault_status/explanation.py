@@ -36,7 +36,7 @@ def summary_with_message(summary: str, message: str, state: str) -> str:
     return f"{summary}. Cause: {message}"
 
 
-def with_cause(summary: str, message: str, state: str) -> str:
+def summary_with_parsed_cause(summary: str, message: str, state: str) -> str:
     """Return a summary followed by its cause, for a document that an older bridge has written.
 
     Such a document has no field ``error``, so the cause of a failure is parsed from ``message``.

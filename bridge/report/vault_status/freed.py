@@ -14,7 +14,7 @@ from bridge.report.vault_status.completion import ids_with_same_value
 from bridge.report.vault_status.documents import FreedValue
 
 
-def values_freed_by(
+def values_made_revocable_by(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[FreedValue, ...]:
     """Return the former values that may be revoked after a rotation; empty if they are not known.
@@ -37,11 +37,14 @@ def values_freed_by(
     else:
         recorded = []
         further = _last_retired_versions(complete, good)
-    entries = (*recorded, *(version.as_replaced_entry(complete.identity) for version in further))
+    entries = (*recorded, *(version.as_replaced_version(complete.identity) for version in further))
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
-    freed = (_freed(e, complete, is_name_reused=e.docker_name in names_in_use) for e in entries)
+    freed = (
+        _as_revocable_value(e, complete, is_name_reused=e.docker_name in names_in_use)
+        for e in entries
+    )
     return tuple(dict.fromkeys(freed))
 
 
@@ -62,7 +65,9 @@ def _last_retired_versions(
     return [last, *(version for version in older if last.unused and version.unused == last.unused)]
 
 
-def _freed(entry: ReplacedVersion, complete: SecretVersion, *, is_name_reused: bool) -> FreedValue:
+def _as_revocable_value(
+    entry: ReplacedVersion, complete: SecretVersion, *, is_name_reused: bool
+) -> FreedValue:
     if entry.number is None:
         text = f"{entry.docker_name} (its number no longer applies in Vault)"
     else:

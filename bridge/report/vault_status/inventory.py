@@ -71,7 +71,7 @@ def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceLi
     rows = []
     for secret, status in instance.secrets.items():
         row = row_of(secret, status) if status else SecretRow(secret=secret, state=UNCONFIRMED)
-        if not (status and heartbeat and heartbeat.vouches_for(SECRETS + secret)):
+        if not (status and heartbeat and heartbeat.confirms_up_to_date(SECRETS + secret)):
             verdict = outdated_document_verdict(heartbeat, SECRETS + secret)
             row = _as_unconfirmed_row(row, UNCONFIRMED, verdict, instance.now)
         rows.append(row)
@@ -81,7 +81,7 @@ def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceLi
             secret=secret, state=State.HELD, reason=reason, overdue=False, summary=summary
         )
         rows.append(row)
-    is_whole = index and heartbeat and heartbeat.vouches_for(INDEX)
+    is_whole = index and heartbeat and heartbeat.confirms_up_to_date(INDEX)
     return _listing(
         name, instance, rows, None if is_whole else outdated_document_verdict(heartbeat, INDEX)
     )

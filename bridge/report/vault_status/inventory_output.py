@@ -14,7 +14,7 @@ from rich.text import Text
 from bridge import encode
 from bridge.errors import Exit
 from bridge.model.reasons import State
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_seconds_or_none, rounded_duration_text, timestamp
 from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import (
@@ -58,21 +58,21 @@ def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
         }
         for listing in listings
     ]
-    secrets = [_record(listing, row) for listing in listings for row in listing.rows]
+    secrets = [_row_as_dict(listing, row) for listing in listings for row in listing.rows]
     return {"exit_code": listings_exit_code(listings), "instances": instances, "secrets": secrets}
 
 
 def csv_of(listings: Sequence[InstanceListing]) -> str:
     """Return the rows of ``list`` as CSV, with a header line."""
-    records = (_record(listing, row) for listing in listings for row in rows_of(listing))
-    return encode.csv_text([COLUMNS, *(map(_cell, record.values()) for record in records)])
+    records = (_row_as_dict(listing, row) for listing in listings for row in rows_of(listing))
+    return encode.csv_text([COLUMNS, *(map(_csv_cell, record.values()) for record in records)])
 
 
-def _record(listing: InstanceListing, row: SecretRow) -> dict[str, object]:
+def _row_as_dict(listing: InstanceListing, row: SecretRow) -> dict[str, object]:
     return {"instance": listing.name, **vars(row)}
 
 
-def _cell(value: object) -> str:
+def _csv_cell(value: object) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     return "" if value is None else str(value)
@@ -107,49 +107,51 @@ def print_listings(listings: Sequence[InstanceListing], console: Console, now: f
     table.add_column(step, max_width=console.width // 3, overflow="fold")
     for listing in listings:
         for row in rows_of(listing):
-            table.add_row(*(_text(cell, row) for cell in _cells(listing, row, now).items()))
+            table.add_row(
+                *(_styled_cell(cell, row) for cell in _table_cells(listing, row, now).items())
+            )
     # With one instance its name says nothing. The whole step is below the table.
     spare = ("SOURCE", *(() if listings[1:] else ("INSTANCE",)), "AGE", "NEXT STEP", "REPLACE BY")
     print_table(table, console, spare=spare)
-    lines = [line for listing in listings for line in _explanations(listing)]
+    lines = [line for listing in listings for line in _problem_lines(listing)]
     for line in ["", *lines] if lines else ():
         print_wrapped(line, console)
 
 
-def _cells(listing: InstanceListing, row: SecretRow, now: float) -> dict[str, str]:
+def _table_cells(listing: InstanceListing, row: SecretRow, now: float) -> dict[str, str]:
     created = parse_seconds_or_none(row.created or "")
     age = rounded_duration_text(now - created) if created else ""
-    cells = (listing.name, row.secret, row.source, _versions(row), age, _state(row))
-    return dict(zip(_TITLES, (*cells, _expiry(row, now), _next_step(row, now)), strict=True))
+    cells = (listing.name, row.secret, row.source, _versions_text(row), age, _state_text(row))
+    return dict(zip(_TITLES, (*cells, _expiry_text(row, now), _next_step(row, now)), strict=True))
 
 
-def _text(cell: tuple[str, str], row: SecretRow) -> Text:
+def _styled_cell(cell: tuple[str, str], row: SecretRow) -> Text:
     title, text = cell
-    return Text(encode.line(text) or "-", style=_style(row) if title == "STATE" else "")
+    return Text(encode.line(text) or "-", style=_state_style(row) if title == "STATE" else "")
 
 
-def _style(row: SecretRow) -> str:
+def _state_style(row: SecretRow) -> str:
     code = row_exit_code(row)
     if code == Exit.DONE:
         return ROLLING if row.state == State.ROLLING else ""
     return HELD if code == Exit.HELD else FAILED
 
 
-def _versions(row: SecretRow) -> str:
+def _versions_text(row: SecretRow) -> str:
     """Return the running version, and Vault's version if that differs: ``v1 -> v2``."""
     versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
     names = (VersionName(number, name).short for number, name in versions if number is not None)
     return " -> ".join(dict.fromkeys(names))
 
 
-def _state(row: SecretRow) -> str:
+def _state_text(row: SecretRow) -> str:
     state = row.state
     if row.overdue:
         state = "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
     return f"{state}, unchecked" if row.unchecked else state
 
 
-def _expiry(row: SecretRow, now: float) -> str:
+def _expiry_text(row: SecretRow, now: float) -> str:
     expires = parse_seconds_or_none(row.expires or "")
     if expires is None:
         return ""
@@ -163,7 +165,7 @@ def _next_step(row: SecretRow, now: float) -> str:
         return row.next_step
     if row.state in (ABSENT, UNCONFIRMED):
         return "see below" if row.to_do else ""
-    if _needs_a_step(row):  # an older bridge has written only the whole text
+    if _needs_action(row):  # an older bridge has written only the whole text
         lead = _END_OF_CLAUSE.split(row.to_do)[0]
         return re.sub("^for ", "ask ", lead)
     if row.state == State.ROLLING:
@@ -174,12 +176,12 @@ def _next_step(row: SecretRow, now: float) -> str:
     return ""
 
 
-def _needs_a_step(row: SecretRow) -> bool:
+def _needs_action(row: SecretRow) -> bool:
     """Return whether somebody has to act on a row's secret. Optional advice does not count."""
     return bool(row.to_do if row.next_step is None else row.next_step)
 
 
-def _explanations(listing: InstanceListing) -> Iterator[str]:
+def _problem_lines(listing: InstanceListing) -> Iterator[str]:
     if listing.state != RUNNING:
         note = " Its rows show what it last reported." if listing.rows else ""
         yield f"{listing.name} is {listing.state.lower()}: {listing.message}.{note}"
@@ -189,9 +191,9 @@ def _explanations(listing: InstanceListing) -> Iterator[str]:
     troubled = (
         row
         for row in listing.rows
-        if _needs_a_step(row) or row.overdue is None or row_exit_code(row)
+        if _needs_action(row) or row.overdue is None or row_exit_code(row)
     )
-    alike = grouped(((_explanation(row), row.to_do), row.secret) for row in troubled)
+    alike = group_by_key(((_row_explanation(row), row.to_do), row.secret) for row in troubled)
     for (explanation, to_do), secrets in alike.items():
         names = [f"{listing.name}/{secret}" if secret else listing.name for secret in secrets]
         yield f"{abbreviated_list(names)}: {explanation}"
@@ -201,7 +203,7 @@ def _explanations(listing: InstanceListing) -> Iterator[str]:
         yield f"{listing.name}: {listing.last_request}"
 
 
-def _explanation(row: SecretRow) -> str:
+def _row_explanation(row: SecretRow) -> str:
     text = summary_with_message(row.summary, row.message, row.state)
     if row.overdue is None and row.reason:
         return f"{text}. This older bridge does not say whether it is overdue"

@@ -32,7 +32,7 @@ _READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, 
 """The holds that the next read may lift although nobody has written a version."""
 
 
-def with_next_read(
+def with_time_of_next_vault_read(
     verdict: WaitVerdict,
     goal: WaitGoal,
     instance: InstanceDocuments,

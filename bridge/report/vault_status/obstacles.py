@@ -6,15 +6,18 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message, steps_to_run_job
-from bridge.decide.services.unknown_kind import exits_excused_by_guess, steps_to_declare_kind
+from bridge.decide.services.unknown_kind import (
+    runs_assumed_to_be_worker_runs,
+    steps_to_declare_kind,
+)
 from bridge.decide.status.advice import advice_steps_for
 from bridge.decide.versions.choose import unparsed_object_holds
 from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.use import (
     RECOVERY_PERIOD,
     recent_failures_on,
+    repeatedly_failing_tasks,
     services_with_untried_files,
-    tasks_delaying_success,
     tasks_that_may_hide_crashes_on,
 )
 from bridge.model.advice.sentences import format_steps
@@ -67,7 +70,7 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
             yield _obstacle(text, *steps, holds=True)
 
 
-def jobs_at_zero_notes(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
+def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
     """Yield a note for each job that the bridge has scaled to 0.
 
     Such a job does not delay the rotation, but somebody must start it again.
@@ -77,7 +80,7 @@ def jobs_at_zero_notes(condition: Condition, swarm: SwarmView) -> Iterator[Obsta
             yield _obstacle(note, *steps_to_run_job(job, swarm))
 
 
-def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
+def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
     """Yield a note for each service that uses ``complete`` and is only guessed to be a worker.
 
     Its tasks exit with 0, and only that guess keeps the exits from counting as failures. The note
@@ -85,14 +88,16 @@ def guessed_worker_notes(complete: SecretVersion, swarm: SwarmView) -> Iterator[
     anything.
     """
     users = swarm.services_by_secret.get(complete.id, ())
-    for name in sorted(s.name for s in users if exits_excused_by_guess(s, swarm, [complete.id])):
+    for name in sorted(
+        s.name for s in users if runs_assumed_to_be_worker_runs(s, swarm, [complete.id])
+    ):
         text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
         check = Step(f"read the log of {name} before anything is revoked")
         declare, alternative = steps_to_declare_kind(name)
         yield _obstacle(text, check, replace(declare, then=True), alternative)
 
 
-def untried_service_obstacles(
+def obstacles_from_zero_replicas(
     newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
     """Yield the reasons why a rotation waits for services that have 0 replicas.
@@ -122,7 +127,7 @@ def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Ob
 
     Either the tasks did crash repeatedly, or Swarm's task history is too short to tell.
     """
-    if tasks := list(tasks_delaying_success(newest, swarm, swarm.as_of)):
+    if tasks := list(repeatedly_failing_tasks(newest, swarm, swarm.as_of)):
         names = _service_names(tasks, swarm)
         until = timestamp(max(task.seen for task in tasks) + RECOVERY_PERIOD)
         yield Obstacle(f"tasks of {names} crashed repeatedly, and must stay up until {until}")
@@ -169,15 +174,15 @@ def former_version_obstacles(
         names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + RECENT_FAILURE_SECONDS)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
-    users = _other_secrets_versions_in_use(former, swarm)
+    users = _same_versions_used_by_other_secrets(former, swarm)
     # Another instance has a configuration of its own.
     foreign = {version.secret for version in users if version.instance != complete.instance}
-    yield from _other_secret_obstacles(
+    yield from _obstacles_from_other_secrets(
         users, foreign.union(configured) if foreign else configured, swarm
     )
 
 
-def _other_secret_obstacles(
+def _obstacles_from_other_secrets(
     users: Sequence[SecretVersion], configured: Collection[str], swarm: SwarmView
 ) -> Iterator[Obstacle]:
     """Yield obstacles for other secrets of the same Vault path that still use the former value."""
@@ -197,7 +202,7 @@ def _other_secret_obstacles(
         yield _obstacle(f"{names} of the same path is in use, but not configured", step)
 
 
-def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
+def hand_made_obstacle_of_condition(condition: Condition) -> Obstacle:
     """Return why a former value cannot be revoked: a hand-made Docker secret may still hold it.
 
     It names the secret's own hand-made Docker secrets. If there are none, it names those of other
@@ -208,9 +213,9 @@ def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
     services = sorted({service for use in uses for service in use.services})
     aliases = [use.docker_name for use in uses if use.has_alias_name]
     if aliases and not services:
-        obstacle = hand_made_alias_obstacle(aliases, condition)
+        obstacle = obstacle_for_hand_made_alias(aliases, condition)
     else:
-        obstacle = hand_made_obstacle([use.docker_name for use in uses], services)
+        obstacle = obstacle_for_hand_made_in_use([use.docker_name for use in uses], services)
 
     if not own:
         others = abbreviated_list(sorted({use.secret for use in uses}))
@@ -222,7 +227,7 @@ def hand_made_uses_obstacle(condition: Condition) -> Obstacle:
     return obstacle
 
 
-def hand_made_obstacle(names: Sequence[str], services: Sequence[str]) -> Obstacle:
+def obstacle_for_hand_made_in_use(names: Sequence[str], services: Sequence[str]) -> Obstacle:
     """Return the reason to wait while services or tasks still use hand-made Docker secrets."""
     text = (
         f"the hand-made {abbreviated_list(sorted(names))} is still used by "
@@ -241,7 +246,7 @@ def hand_made_obstacle(names: Sequence[str], services: Sequence[str]) -> Obstacl
     )
 
 
-def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obstacle:
+def obstacle_for_hand_made_alias(names: Sequence[str], condition: Condition) -> Obstacle:
     """Return the reason to wait while a hand-made Docker secret has the name of an alias.
 
     Any deploy may then give services that Docker secret, which may hold the former value.
@@ -254,7 +259,7 @@ def hand_made_alias_obstacle(names: Sequence[str], condition: Condition) -> Obst
     return Obstacle(text, format_steps(steps, condition.name), holds=True, steps=steps)
 
 
-def _other_secrets_versions_in_use(
+def _same_versions_used_by_other_secrets(
     former: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
     """Return the versions in use that mirror the same Vault versions as those in ``former``.
@@ -273,6 +278,6 @@ def _other_secrets_versions_in_use(
 
 # Former names, which are released.
 of_services = service_obstacles
-of_untried = untried_service_obstacles
+of_untried = obstacles_from_zero_replicas
 of_crash_loop = crash_loop_obstacles
 of_former = former_version_obstacles

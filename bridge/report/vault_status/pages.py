@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
-from bridge.report.instance_holds import condition_of_instance
+from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus
 
@@ -39,7 +39,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
 
     The document may have been written by an older bridge, and so lack some fields.
     """
-    state, reason = _state(status)
+    state, reason = _state_and_reason(status)
     return SecretRow(
         secret=name,
         source=status.source,
@@ -47,7 +47,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
         kind=status.kind,
         vault_version=status.vault_version,
         running_version=status.running_version,
-        created=status.created or _version_created(status),
+        created=status.created or _version_creation_time(status),
         state=state,
         reason=reason,
         overdue=_is_overdue(status),
@@ -63,7 +63,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
     )
 
 
-def unresolved_row(condition: Condition) -> SecretRow:
+def row_for_unresolved_name(condition: Condition) -> SecretRow:
     """Return the row of a failing tree, or of a secret that a service names but nothing defines."""
     steps = advice.VaultUserAdviser(condition).advice()
     return SecretRow(
@@ -78,9 +78,9 @@ def unresolved_row(condition: Condition) -> SecretRow:
     )
 
 
-def instance_row(hold: Hold) -> SecretRow:
+def row_for_instance_hold(hold: Hold) -> SecretRow:
     """Return the row of ``list`` for a hold of the whole instance. Its secret name is empty."""
-    row = unresolved_row(condition_of_instance(hold))
+    row = row_for_unresolved_name(condition_from_instance_hold(hold))
     return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
@@ -98,13 +98,13 @@ def measure_row(row: SecretRow) -> MeasuredRow:
     This takes far longer than the pagination itself, so callers keep the result while the row is
     unchanged.
     """
-    return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _size(row))
+    return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _row_bytes(row))
 
 
 def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
     """Split rows whose sizes are already known into pages, and return the pages by Vault path."""
     count = 1
-    while count < len(rows) and _largest_page(rows, count) > MAX_PAGE_BYTES:
+    while count < len(rows) and _largest_page_bytes(rows, count) > MAX_PAGE_BYTES:
         count *= 2
     shares: list[list[SecretRow]] = [[] for _ in range(count)]
     for measured in rows:
@@ -112,14 +112,14 @@ def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
     return {f"{PAGES}{number}": RowPage(count, tuple(share)) for number, share in enumerate(shares)}
 
 
-def _largest_page(rows: Sequence[MeasuredRow], count: int) -> int:
+def _largest_page_bytes(rows: Sequence[MeasuredRow], count: int) -> int:
     totals = [0] * count
     for measured in rows:
         totals[measured.checksum % count] += measured.size
     return max(totals)
 
 
-def _size(row: SecretRow) -> int:
+def _row_bytes(row: SecretRow) -> int:
     text = json.dumps(vars(row), separators=(",", ":"))
     return len(text) + 5 * sum(map(text.count, "<>&"))  # Vault stores these as \u003c
 
@@ -128,7 +128,7 @@ def _shortened(message: str) -> str:
     return message if len(message) <= _MAX_MESSAGE else message[:_MAX_MESSAGE] + "..."
 
 
-def _state(status: SecretStatus) -> tuple[str, str]:
+def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     """Return the state and reason that ``list`` shows for a secret.
 
     They can be worse than the document's own: a secret that is ``Synced`` there may have a failed
@@ -142,14 +142,14 @@ def _state(status: SecretStatus) -> tuple[str, str]:
         return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
-    if status.rollout == "held" and _has_hand_made(status):
+    if status.rollout == "held" and _uses_hand_made_secret(status):
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     reasons = (status.reason, *(service.reason for service in status.services))
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
 
 
-def _has_hand_made(status: SecretStatus) -> bool:
+def _uses_hand_made_secret(status: SecretStatus) -> bool:
     return any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
 
 
@@ -165,10 +165,14 @@ def _is_overdue(status: SecretStatus) -> bool | None:
     return status.overdue
 
 
-def _version_created(status: SecretStatus) -> str | None:
+def _version_creation_time(status: SecretStatus) -> str | None:
     """Return the date of the version in use, or of the mirrored one if no task has any."""
     number = status.running_version or status.vault_version
     if status.since and number == status.vault_version:
         return status.since.created
     candidates = (status.complete, None if status.rotate_on else status.seen)
     return next((v.created for v in candidates if v and v.version == number), None)
+
+
+# Former names, which are released.
+unresolved_row = row_for_unresolved_name

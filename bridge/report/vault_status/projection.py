@@ -10,9 +10,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.commands.pending_work import secrets_with_pending_step
+from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quarantine
 from bridge.decide.credentials.due import unanswered_rotation_request
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
@@ -24,21 +24,21 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import NOT_CONFIGURED, Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import LinkedObjects, changed_keys, secret_key
-from bridge.model.swarm.view import grouped
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.report.instance_holds import unshown_instance_holds
+from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.completion import (
     awaits_rollback,
-    complete_version,
     former_value_state,
-    replaced_number,
+    fully_rolled_out_version,
+    replaced_version_number,
+    state_of_value_before_rotation,
     valid_certificates,
-    value_before_latest_rotation,
     versions_not_yet_revocable,
 )
 from bridge.report.vault_status.documents import (
@@ -52,7 +52,7 @@ from bridge.report.vault_status.documents import (
     TreeEntry,
     Version,
 )
-from bridge.report.vault_status.freed import values_freed_by
+from bridge.report.vault_status.freed import values_made_revocable_by
 from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
@@ -91,13 +91,15 @@ def build_status_documents(
     Args:
         requests: The setting ``vault.requests``. With it, next steps show how to write a request.
     """
-    desired = resolve(configured, world).desired
-    entries = _entries(desired, world, plan, plan.conditions, requests)
-    return _assemble(desired, plan, entries, _requests_document(world, requests), annotates=True)
+    desired = resolve_trees_and_labels(configured, world).desired
+    entries = _status_parts_by_secret(desired, world, plan, plan.conditions, requests)
+    return _assemble_documents(
+        desired, plan, entries, _requests_document(world, requests), annotates=True
+    )
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class _Entry:
+class _SecretStatusParts:
     """One secret's part of the status: its document, its row for ``list``, and its Vault paths.
 
     Attributes:
@@ -121,7 +123,7 @@ class StatusDocumentBuilder:
     def __init__(self, *, annotates: bool = True) -> None:
         self._annotates = annotates
         self._changes = ChangeTracker()
-        self._entries: dict[str, _Entry] = {}
+        self._entries: dict[str, _SecretStatusParts] = {}
         self._latest: _LatestBuild | None = None
 
     def build(
@@ -145,19 +147,19 @@ class StatusDocumentBuilder:
         if latest and latest.resolved_from == resolved_from:
             desired = latest.desired
         else:
-            desired = resolve(configured, world).desired
+            desired = resolve_trees_and_labels(configured, world).desired
 
-        causes, holds = _reasons_not_mirrored(plan), _holds_of_rotations(plan)
-        pending = secrets_with_pending_step(plan)
+        causes, holds = _reasons_not_mirrored(plan), _lasting_holds_by_secret(plan)
+        pending = secrets_awaiting_update_or_quarantine(plan)
         names: list[str] = []
         if latest:
             names = changed_keys(latest.causes, causes) + changed_keys(latest.holds, holds)
             names += latest.pending ^ pending
         group = self._changes.changed_objects(desired, world, plan, set(map(secret_key, names)))
         if group is None:
-            self._entries = _entries(desired, world, plan, plan.conditions, requests)
+            self._entries = _status_parts_by_secret(desired, world, plan, plan.conditions, requests)
         elif group.keys:
-            self._update(group, desired, world, plan, requests)
+            self._rebuild_statuses_of_group(group, desired, world, plan, requests)
 
         of_requests = _requests_document(world, requests)
         is_untouched = group is not None and not group.keys
@@ -166,7 +168,9 @@ class StatusDocumentBuilder:
             projection = latest.projection
         else:
             annotates = self._annotates
-            projection = _assemble(desired, plan, self._entries, of_requests, annotates=annotates)
+            projection = _assemble_documents(
+                desired, plan, self._entries, of_requests, annotates=annotates
+            )
         self._latest = _LatestBuild(
             projection=projection,
             assembled_from=assembled_from,
@@ -179,7 +183,7 @@ class StatusDocumentBuilder:
         )
         return projection
 
-    def _update(
+    def _rebuild_statuses_of_group(
         self,
         group: LinkedObjects,
         desired: Desired,
@@ -198,7 +202,7 @@ class StatusDocumentBuilder:
             secrets = tuple(secret for secret in desired.secrets if secret.name in linked)
             desired = replace(desired, secrets=secrets)
             world = replace(world, swarm=basis.view_of(world.swarm))
-        self._entries.update(_entries(desired, world, plan, conditions, requests))
+        self._entries.update(_status_parts_by_secret(desired, world, plan, conditions, requests))
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -218,27 +222,27 @@ class _LatestBuild:
     pending: frozenset[str]
 
 
-def _entries(
+def _status_parts_by_secret(
     desired: Desired,
     world: World,
     plan: Plan,
     conditions: Sequence[Condition],
     requests: RequestSettings | None,
-) -> dict[str, _Entry]:
+) -> dict[str, _SecretStatusParts]:
     """Build each secret's status document, row for ``list`` and Vault paths, by secret name.
 
     A secret is included if it is configured, or still has versions in the swarm.
     """
     inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
-    causes, holds = _reasons_not_mirrored(plan), _holds_of_rotations(plan)
-    pending = secrets_with_pending_step(plan)
+    causes, holds = _reasons_not_mirrored(plan), _lasting_holds_by_secret(plan)
+    pending = secrets_awaiting_update_or_quarantine(plan)
     entries = {}
     for condition in conditions:
         name = condition.name
         versions = world.swarm.versions_of(desired.instance, name)
         if name in secrets or versions:
-            secret = _SecretInCycle(
+            secret = _SecretStatusBuilder(
                 condition,
                 secrets.get(name),
                 versions,
@@ -254,10 +258,10 @@ def _entries(
     return entries
 
 
-def _assemble(
+def _assemble_documents(
     desired: Desired,
     plan: Plan,
-    entries: Mapping[str, _Entry],
+    entries: Mapping[str, _SecretStatusParts],
     of_requests: Mapping[str, RequestsStatus],
     *,
     annotates: bool,
@@ -266,14 +270,14 @@ def _assemble(
     paths: defaultdict[str, tuple[str, ...]] = defaultdict(tuple)
     summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
     unresolved: dict[str, str] = {}
-    instance_holds = unshown_instance_holds(plan.conditions, plan.holds)
-    rows = [pages.measure_row(pages.instance_row(hold)) for hold in instance_holds]
+    instance_holds = instance_holds_not_in_conditions(plan.conditions, plan.holds)
+    rows = [pages.measure_row(pages.row_for_instance_hold(hold)) for hold in instance_holds]
     for condition in plan.conditions:
         name = condition.name
         entry = entries.get(name)
         if entry is None:
             unresolved[name] = condition.reason
-            rows.append(pages.measure_row(pages.unresolved_row(condition)))
+            rows.append(pages.measure_row(pages.row_for_unresolved_name(condition)))
             continue
         documents[SECRETS + name] = entry.status
         if entry.row:
@@ -283,12 +287,12 @@ def _assemble(
         if annotates and entry.status and entry.annotated:
             summaries[entry.annotated][name] = entry.status
     trees = tuple(
-        TreeEntry(_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
+        TreeEntry(_vault_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
         for tree in desired.trees
     )
     return StatusDocuments(
         {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
-        {source: _annotation(by_name) for source, by_name in summaries.items()},
+        {source: _annotation_text(by_name) for source, by_name in summaries.items()},
         pages.paginate_measured(rows) if all(documents.values()) else {},
     )
 
@@ -298,9 +302,9 @@ def _requests_document(world: World, requests: RequestSettings | None) -> dict[s
     return {REQUESTS: status} if status else {}
 
 
-def _holds_of_rotations(plan: Plan) -> dict[str, tuple[Hold, ...]]:
+def _lasting_holds_by_secret(plan: Plan) -> dict[str, tuple[Hold, ...]]:
     lasting = (h for h in plan.holds if not h.waits and h.reason not in _HOLD_NO_UPDATE)
-    return grouped((hold.secret, hold) for hold in lasting)
+    return group_by_key((hold.secret, hold) for hold in lasting)
 
 
 def _reasons_not_mirrored(plan: Plan) -> dict[str, Reason]:
@@ -314,24 +318,24 @@ def _reasons_not_mirrored(plan: Plan) -> dict[str, Reason]:
     return causes | dict.fromkeys(new, Reason.NEW_VERSION)
 
 
-def _annotation(statuses: Mapping[str, SecretStatus]) -> str:
+def _annotation_text(statuses: Mapping[str, SecretStatus]) -> str:
     text, *others = {status.summary for status in statuses.values()}
     if others:
         # Secrets without a problem come last, since the size limit cuts the end.
-        ordered = sorted(statuses.items(), key=lambda item: _is_settled_and_clean(item[1]))
+        ordered = sorted(statuses.items(), key=lambda item: _needs_no_attention(item[1]))
         text = " | ".join(f"{name}: {status.summary}" for name, status in ordered)
     if len(text.encode()) <= MAX_ANNOTATION_BYTES:
         return text
     return text.encode()[: MAX_ANNOTATION_BYTES - 3].decode(errors="ignore") + "..."
 
 
-def _is_settled_and_clean(status: SecretStatus) -> bool:
+def _needs_no_attention(status: SecretStatus) -> bool:
     is_settled = status.state == State.SYNCED and status.rollout == "idle"
     return is_settled and status.former != "in use" and not status.overdue
 
 
 @dataclass(frozen=True, slots=True)
-class _SecretInCycle:
+class _SecretStatusBuilder:
     """Derives one secret's status document from one cycle.
 
     ``desired`` is None if the secret has left the configuration. ``world`` may hold only the
@@ -359,17 +363,17 @@ class _SecretInCycle:
         return self.desired.lease.rotate_on if self.desired else None
 
     @property
-    def was_read(self) -> bool:
+    def was_source_read(self) -> bool:
         document = self.world.vault.result_for(self.source)
         unknown = isinstance(document, Unreadable) and (
             document == NOT_READ_YET or document.everywhere
         )
         return self.desired is None or not unknown
 
-    def entry(self, plan: Plan) -> _Entry:
-        status = self.status(plan) if self.was_read else None
+    def entry(self, plan: Plan) -> _SecretStatusParts:
+        status = self.status(plan) if self.was_source_read else None
         exists = self.desired and isinstance(self.world.vault.result_for(self.source), KvDocument)
-        return _Entry(
+        return _SecretStatusParts(
             status=status,
             row=pages.measure_row(pages.row_of(self.condition.name, status)) if status else None,
             paths=tuple(dict.fromkeys(self.paths())),
@@ -384,11 +388,11 @@ class _SecretInCycle:
             if isinstance(source, StaticRoles):
                 yield from (f"{source.mount}/static-creds/{role}" for role in source.roles)
             else:
-                yield _path(source)
+                yield _vault_path(source)
 
     def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's status document, including the advice on what to do next."""
-        status, waits_for = self._with_hand_made(*self._status_and_obstacles(plan))
+        status, waits_for = self._account_for_hand_made_secrets(*self._status_and_obstacles(plan))
         reader = advice.VaultUserAdviser(
             self.condition, self.desired, self._restorable_version(), self.requests
         )
@@ -401,7 +405,7 @@ class _SecretInCycle:
             steps = reader.advice_from_steps((alias_removal_step(aliases),))
         return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
-    def _with_hand_made(
+    def _account_for_hand_made_secrets(
         self, status: SecretStatus, waits_for: list[Obstacle]
     ) -> tuple[SecretStatus, list[Obstacle]]:
         """Report the former value as in use if a hand-made Docker secret may still hold it.
@@ -420,7 +424,7 @@ class _SecretInCycle:
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
             return status, waits_for
-        obstacle = obstacles.hand_made_uses_obstacle(condition)
+        obstacle = obstacles.hand_made_obstacle_of_condition(condition)
         status = replace(
             status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
         )
@@ -428,22 +432,22 @@ class _SecretInCycle:
 
     def _status_and_obstacles(self, plan: Plan) -> tuple[SecretStatus, list[Obstacle]]:
         condition, swarm = self.condition, self.world.swarm
-        complete = self._complete_version(plan)
+        complete = self._fully_rolled_out_version(plan)
         kv_version = _current_kv_version(self.rotate_on or self.source, self.world.vault)
         current = self._current_version(kv_version)
         reached = complete if complete and self._is_current(complete, kv_version) else None
         waits_for = self._obstacles(current, reached)
         failed = [version for version in self.versions if version.failed_services]
-        rollout = self._rollout(waits_for)
+        rollout = self._rollout_state(waits_for)
         if current and current in failed and awaits_rollback(current, swarm, plan):
             failed.remove(current)
             rollout = "in progress"
         status = SecretStatus(
-            source=_path(self.source),
-            rotate_on=_path(self.rotate_on) if self.rotate_on else None,
+            source=_vault_path(self.source),
+            rotate_on=_vault_path(self.rotate_on) if self.rotate_on else None,
             state=condition.state,
             reason=condition.reason,
-            message=self._message(),
+            message=self._redacted_message(),
             vault_version=condition.vault_version,
             running_version=condition.running_version,
             unused=condition.unused,
@@ -452,33 +456,33 @@ class _SecretInCycle:
             ),
             rollout=rollout,
             seen=kv_version,
-            complete=_version(complete) if complete else None,
-            failed=tuple(map(_version, failed)),
+            complete=_as_document_version(complete) if complete else None,
+            failed=tuple(map(_as_document_version, failed)),
             former=former_value_state(reached, self.versions, swarm),
             kind=condition.kind,
-            since=_content_origin(current),
-            before_since=value_before_latest_rotation(reached, self.versions, swarm),
+            since=_first_version_with_same_content(current),
+            before_since=state_of_value_before_rotation(reached, self.versions, swarm),
             through=current.since.through if current and current.since else None,
             fields=self._fields(),
             resumes=self._resume_time(current),
             certificates=valid_certificates(self.versions),
-            created=_time(condition.created),
+            created=_timestamp_or_none(condition.created),
             overdue=condition.overdue,
-            overdue_at=_time(condition.overdue_at),
-            expires=_time(_expiry(condition, swarm.as_of)),
+            overdue_at=_timestamp_or_none(condition.overdue_at),
+            expires=_timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
             cause=condition.root_reason,
-            error=self._error(),
-            replaced=replaced_number(reached, self.versions),
-            answers=tuple(self._answered_requests(complete, current)),
+            error=self._failure_cause(),
+            replaced=replaced_version_number(reached, self.versions),
+            answers=tuple(self._fulfilled_rotation_requests(complete, current)),
             lost=condition.has_lost_credential,
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             unchecked=condition.unchecked,
         )
-        status = self._with_names(status, current, reached)
+        status = self._with_version_names(status, current, reached)
         return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
 
-    def _with_names(
+    def _with_version_names(
         self, status: SecretStatus, current: SecretVersion | None, reached: SecretVersion | None
     ) -> SecretStatus:
         running = self.condition.running_name
@@ -487,7 +491,7 @@ class _SecretInCycle:
             status,
             vault_name=current.name.docker_name if current else None,
             running_name=running.docker_name if running else None,
-            freed=values_freed_by(reached, self.versions, self.world.swarm)
+            freed=values_made_revocable_by(reached, self.versions, self.world.swarm)
             if reached and is_free
             else (),
         )
@@ -497,7 +501,7 @@ class _SecretInCycle:
         reason = condition.cause or self.cause or self._hold_reason() or condition.reason
         in_use = [v.name for v in reversed(self.versions) if v.id in swarm.live_ids]
         has_current = current is not None and current.id in swarm.live_ids
-        failure = self._failure(current)
+        failure = self._failure_summary(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
         is_issuing = self.source.leased and is_due
         summary = wording.secret_summary(
@@ -522,12 +526,12 @@ class _SecretInCycle:
             return ()
         return tuple(sorted(fields_used(self.desired.content) or ()))
 
-    def _error(self) -> str:
+    def _failure_cause(self) -> str:
         """Return only the error behind the failure in the secret's message; empty if none."""
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
-    def _answered_requests(
+    def _fulfilled_rotation_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
     ) -> Iterator[Version]:
         """Yield for some credentials the latest rotation request that each one fulfils.
@@ -550,14 +554,16 @@ class _SecretInCycle:
                     yield Version(version.identity.version, document.versions[number].created)
                     break
 
-    def _complete_version(self, plan: Plan) -> SecretVersion | None:
-        complete = complete_version(self.condition, self.versions, self.world.swarm, plan.rollouts)
+    def _fully_rolled_out_version(self, plan: Plan) -> SecretVersion | None:
+        complete = fully_rolled_out_version(
+            self.condition, self.versions, self.world.swarm, plan.rollouts
+        )
         if complete and complete.id in plan.unconfirmed:
             return None  # somebody may have revoked its credential
         return complete
 
     def _is_current(self, version: SecretVersion, kv_version: Version | None) -> bool:
-        return self.source.leased or _version(version) == kv_version
+        return self.source.leased or _as_document_version(version) == kv_version
 
     def _current_version(self, kv_version: Version | None) -> SecretVersion | None:
         """Return the Docker secret of Vault's current version, or the newest generation."""
@@ -569,13 +575,13 @@ class _SecretInCycle:
         swarm = self.world.swarm
         waits_for = list(obstacles.service_obstacles(self.condition, swarm))
         if current and self.desired and self.condition.state == State.SYNCED:
-            waits_for += obstacles.untried_service_obstacles(current, self.desired, swarm)
+            waits_for += obstacles.obstacles_from_zero_replicas(current, self.desired, swarm)
             waits_for += obstacles.crash_loop_obstacles(current, swarm)
         if reached and (former := versions_not_yet_revocable(reached, self.versions, swarm)):
             waits_for += obstacles.former_version_obstacles(reached, former, swarm, self.configured)
         if reached and self.guesses_workers:
-            waits_for += obstacles.guessed_worker_notes(reached, swarm)
-        return [*waits_for, *obstacles.jobs_at_zero_notes(self.condition, swarm)]
+            waits_for += obstacles.notes_on_guessed_workers(reached, swarm)
+        return [*waits_for, *obstacles.notes_on_jobs_scaled_to_zero(self.condition, swarm)]
 
     def _resume_time(self, current: SecretVersion | None) -> str | None:
         temporary = {Reason.WINDOW_CLOSED}
@@ -586,7 +592,7 @@ class _SecretInCycle:
             return None
         return timestamp(min(times))
 
-    def _message(self) -> str:
+    def _redacted_message(self) -> str:
         """Return the message without lease ids and accessors, which Vault's errors may quote."""
         message = _LEASE_ID.sub(r"\1...", self.condition.message)
         for leased in filter(None, (version.leased for version in self.versions)):
@@ -603,7 +609,7 @@ class _SecretInCycle:
         reasons = (service.reason for service in self.condition.services)
         return Reason.SERVICE_UNHEALTHY if Reason.SERVICE_UNHEALTHY in reasons else None
 
-    def _rollout(self, waits_for: Sequence[Obstacle]) -> RolloutState:
+    def _rollout_state(self, waits_for: Sequence[Obstacle]) -> RolloutState:
         parts: list[Condition | ServiceCondition] = [self.condition, *self.condition.services]
         moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
         if moving or self.has_pending_step or self.cause == Reason.NEW_VERSION:
@@ -611,7 +617,7 @@ class _SecretInCycle:
         held = self._hold_reason() or any(obstacle.holds for obstacle in waits_for)
         return "held" if held else "idle"
 
-    def _failure(self, current: SecretVersion | None) -> str:
+    def _failure_summary(self, current: SecretVersion | None) -> str:
         swarm = self.world.swarm
         if current is None or not (ids := current.failed_services):
             return ""
@@ -653,7 +659,7 @@ def _current_kv_version(source: Source, vault: VaultView) -> Version | None:
     return Version(document.current, document.versions[document.current].created)
 
 
-def _expiry(condition: Condition, now: float) -> float | None:
+def _credential_expiry(condition: Condition, now: float) -> float | None:
     """Return when the credential in use expires even if it is renewed; None if that is unknown."""
     lease = condition.running_lease
     if lease is None:
@@ -666,21 +672,21 @@ def _expiry(condition: Condition, now: float) -> float | None:
     return lease.hard_end and lease.hard_end // 60 * 60
 
 
-def _time(at: float | None) -> str | None:
+def _timestamp_or_none(at: float | None) -> str | None:
     return None if at is None else timestamp(at)
 
 
-def _version(version: SecretVersion) -> Version:
+def _as_document_version(version: SecretVersion) -> Version:
     return Version(version.identity.version, version.identity.created)
 
 
-def _content_origin(version: SecretVersion | None) -> Version | None:
+def _first_version_with_same_content(version: SecretVersion | None) -> Version | None:
     if version is None or version.since is None:
         return None
     return Version(version.since.version, version.since.created)
 
 
-def _path(source: Source) -> str:
+def _vault_path(source: Source) -> str:
     return f"{source.mount}/{source.place}"
 
 

@@ -43,17 +43,19 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
     log = swarm.vault_requests
     if not configured and log.read_from is None:
         return None
-    state, message = _state(log, configured=configured, has_state=swarm.has_state)
+    state, message = _reading_state_and_message(
+        log, configured=configured, has_state=swarm.has_state
+    )
     return RequestsStatus(
         path=log.path,
         state=state,
         message=message,
-        summary=_summary(log.answers),
+        summary=_latest_answers_summary(log.answers),
         answers=log.answers[::-1],
     )
 
 
-def _summary(answers: tuple[RequestAnswer, ...]) -> str:
+def _latest_answers_summary(answers: tuple[RequestAnswer, ...]) -> str:
     if not answers:
         return ""
     *earlier, latest = answers
@@ -66,7 +68,9 @@ def _summary(answers: tuple[RequestAnswer, ...]) -> str:
     return " ".join(map(answer_line, (*lost, latest)))
 
 
-def _state(log: RequestLog, *, configured: bool, has_state: bool) -> tuple[str, str]:
+def _reading_state_and_message(
+    log: RequestLog, *, configured: bool, has_state: bool
+) -> tuple[str, str]:
     if not (configured or log.path):
         return "Off", "`vault.requests` is not set: nothing that is written now is carried out"
     if not has_state:

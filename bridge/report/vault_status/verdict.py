@@ -31,7 +31,11 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
 )
-from bridge.report.vault_status.explanation import ASK_OPERATORS, summary_with_message, with_cause
+from bridge.report.vault_status.explanation import (
+    ASK_OPERATORS,
+    summary_with_message,
+    summary_with_parsed_cause,
+)
 from bridge.sources.kv.source import KvPrefix
 
 HEARTBEAT_LEEWAY = 15.0
@@ -183,21 +187,21 @@ def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, Wait
     """
     heartbeat, index = instance.heartbeat, instance.index
     absence = absent_bridge_verdict(instance)
-    if heartbeat is None or index is None or not heartbeat.vouches_for(INDEX):
+    if heartbeat is None or index is None or not heartbeat.confirms_up_to_date(INDEX):
         return {"": absence or outdated_document_verdict(heartbeat, INDEX)}
     if absence:
         if (
             instance.secrets
             or heartbeat.state == "Conflict"
-            or any(_covering_trees(goal.path, index))
+            or any(_trees_covering_path(goal.path, index))
         ):
             return {"": absence}
         return {"": WaitVerdict(WaitResult.SKIPPED, "it is away, and did not mirror this path")}
     verdicts = {
-        **dict(_expected_secrets(goal.path, index)),
+        **dict(_verdicts_on_unmirrored_secrets(goal.path, index)),
         **_verdicts_by_secret(goal, instance, heartbeat),
     }
-    if not instance.answered and (verdicts or any(_covering_trees(goal.path, index))):
+    if not instance.answered and (verdicts or any(_trees_covering_path(goal.path, index))):
         to_do = f"{ASK_OPERATORS} see whether it runs, and logs `trigger_unreadable`"
         message = "the bridge has not answered yet"
         return {"": WaitVerdict(WaitResult.UNCONFIRMED, message, to_do, is_imminent=True)}
@@ -246,14 +250,14 @@ def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> 
         heartbeat: The bridge's heartbeat in Vault, which lists the documents that are out of date.
         key: The document's path below the instance.
     """
-    if heartbeat is None or heartbeat.vouches_for(key):
+    if heartbeat is None or heartbeat.confirms_up_to_date(key):
         return WaitVerdict(WaitResult.AWAY, f"the document {key} is missing or not understood")
     if heartbeat.message:
         return WaitVerdict(WaitResult.AWAY, f"its status is outdated: {heartbeat.message}")
     return UPDATING
 
 
-def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
+def _trees_covering_path(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
     """Yield each tree that covers a Vault path, with the secret name that it gives the path."""
     for entry in index.trees:
         tree = Tree(
@@ -269,12 +273,12 @@ def _covering_trees(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
             yield tree, tree.name_of(relative)
 
 
-def _expected_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
+def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
     """Yield the secrets that a tree should create from a Vault path, but has not yet.
 
     Each comes as its name, and the result that ``wait`` reports for it.
     """
-    for tree, name in _covering_trees(path, index):
+    for tree, name in _trees_covering_path(path, index):
         if name in index.unresolved or (tree.mirror_all and path not in index.paths):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
             if reason in (None, Reason.LABEL_MISTAKEN, Reason.PATH_MISSING, Reason.LOOKING_AGAIN):
@@ -308,7 +312,7 @@ def _verdicts_by_secret(
     changed = goal.changed_elsewhere or changes_a_value(goal, instance)
     verdicts = {}
     for name, status in instance.secrets.items():
-        if status is None or not heartbeat.vouches_for(SECRETS + name):
+        if status is None or not heartbeat.confirms_up_to_date(SECRETS + name):
             verdicts[name] = outdated_document_verdict(heartbeat, SECRETS + name)
             continue
         verdict = _secret_verdict(goal, status, changed=changed)
@@ -322,7 +326,7 @@ def _verdicts_by_secret(
     return verdicts
 
 
-def _unfollowed_path_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
+def _verdict_if_path_not_configured(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
     """Return the result of ``wait`` if the secret is no longer configured with the awaited path.
 
     The result is None if it still is.
@@ -339,14 +343,14 @@ def _unfollowed_path_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdic
 
 
 def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> WaitVerdict:
-    if unfollowed := _unfollowed_path_verdict(goal, status):
+    if unfollowed := _verdict_if_path_not_configured(goal, status):
         return unfollowed
     if goal.current and status.seen != goal.current:
         if goal.path == status.rotate_on:
             return _unread_version_verdict("the request", status)
         return _unread_version_verdict(status.unmirrored_version_name(goal.current.version), status)
     superseded = _is_superseded(goal, status)
-    complete = _matches(goal, status, status.complete)
+    complete = _is_awaited_version(goal, status, status.complete)
     if not complete and _has_failed(goal, status):
         return _failed_version_verdict(goal, status)
     if superseded:
@@ -368,7 +372,7 @@ def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict
         message = (
             f"{status.unmirrored_version_name(goal.wanted.version)} failed; now {status.summary}"
         )
-        return WaitVerdict(WaitResult.FAILED, message, _step_to_newest(goal, status))
+        return WaitVerdict(WaitResult.FAILED, message, _advice_to_wait_for_newest(goal, status))
     verdict = _verdict_from_status(WaitResult.FAILED, status)
     if verdict.to_do:
         return verdict
@@ -378,14 +382,14 @@ def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict
     return replace(verdict, to_do=f"find the cause in the service's log, then {remedy}")
 
 
-def _step_to_newest(goal: WaitGoal, status: SecretStatus) -> str:
+def _advice_to_wait_for_newest(goal: WaitGoal, status: SecretStatus) -> str:
     if goal.current is None:  # a role's path needs the number
         return f"wait for the newest credential: --version {status.vault_version}"
     return "wait for the current version: leave out --version"
 
 
 def _has_failed(goal: WaitGoal, status: SecretStatus) -> bool:
-    failed = [version for version in status.failed if _matches(goal, status, version)]
+    failed = [version for version in status.failed if _is_awaited_version(goal, status, version)]
     if goal.path == status.rotate_on and status.rollout != "held":
         # A failed credential is followed by another, which may yet fulfil the same request.
         return any(version.version >= (status.vault_version or 0) for version in failed)
@@ -417,7 +421,7 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
         return status.former
     if goal.wanted == goal.current and status.former in ("in use", "none"):
         return status.former
-    if goal.wanted != status.since and not _belongs_to_rotation(goal.wanted, status):
+    if goal.wanted != status.since and not _is_part_of_same_rotation(goal.wanted, status):
         # The write may have missed the field. "unused" would then get the value in use revoked.
         return "unchanged"
     if goal.wanted == goal.current and status.former == "unused":
@@ -425,7 +429,7 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
     return status.before_since
 
 
-def _belongs_to_rotation(repeat: Version, status: SecretStatus) -> bool:
+def _is_part_of_same_rotation(repeat: Version, status: SecretStatus) -> bool:
     """Return whether a version that repeats the current content is part of the latest rotation.
 
     Say that v2 changed the value, and v3 repeats it. v3 is part of v2's rotation if the bridge
@@ -439,17 +443,17 @@ def _belongs_to_rotation(repeat: Version, status: SecretStatus) -> bool:
     return repeat.version <= status.through
 
 
-def _matches(goal: WaitGoal, status: SecretStatus, version: Version | None) -> bool:
+def _is_awaited_version(goal: WaitGoal, status: SecretStatus, version: Version | None) -> bool:
     if version is None:
         return False
     if goal.path == status.rotate_on:
-        return _answers_request(version, goal.wanted, status)
+        return _fulfils_rotation_request(version, goal.wanted, status)
     if version == goal.current and _has_current_content(goal, status):
         return True
     return version == goal.wanted if goal.current else version.version == goal.wanted.version
 
 
-def _answers_request(credential: Version, request: Version, status: SecretStatus) -> bool:
+def _fulfils_rotation_request(credential: Version, request: Version, status: SecretStatus) -> bool:
     if status.answers is None:  # an older bridge leaves only the time of issue to go by
         return parse_seconds(credential.created) > parse_seconds(request.created)
     answered = (answer for answer in status.answers if answer.version == credential.version)
@@ -484,7 +488,7 @@ def _superseded_version_verdict(
     message = (
         f"{status.unmirrored_version_name(goal.wanted.version)} is superseded: {status.summary}"
     )
-    return WaitVerdict(WaitResult.HELD, message, _step_to_newest(goal, status))
+    return WaitVerdict(WaitResult.HELD, message, _advice_to_wait_for_newest(goal, status))
 
 
 def _complete_rotation_verdict(
@@ -498,7 +502,7 @@ def _complete_rotation_verdict(
         verdict = _verdict_from_status(WaitResult.HELD if held else WaitResult.ROLLING, status)
         return replace(verdict, reached=True, is_imminent=not held)
     frees = (
-        _replaced_value(goal, status)
+        _replaced_value_text(goal, status)
         if former == "unused" or _former_version_was_pruned(status)
         else ""
     )
@@ -537,7 +541,7 @@ def _former_version_was_pruned(status: SecretStatus) -> bool:
     return status.former == "none" and status.before_since == "unused" and bool(status.services)
 
 
-def _replaced_value(goal: WaitGoal, status: SecretStatus) -> str:
+def _replaced_value_text(goal: WaitGoal, status: SecretStatus) -> str:
     if status.replaced is not None:
         return f"v{status.replaced}"
     first = status.since or status.complete or goal.wanted
@@ -547,22 +551,28 @@ def _replaced_value(goal: WaitGoal, status: SecretStatus) -> str:
 def _incomplete_rotation_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     if goal.current is None and (status.vault_version or 0) > goal.wanted.version:
         return _superseded_version_verdict(goal, status, complete=False)
-    if goal.path == status.rotate_on and status.rollout == "idle" and not _is_issued(goal, status):
+    if (
+        goal.path == status.rotate_on
+        and status.rollout == "idle"
+        and not _is_requested_credential_issued(goal, status)
+    ):
         return WaitVerdict(WaitResult.ROLLING, "no credential has been issued for the request yet")
     return _verdict_from_status(
         WaitResult.HELD if status.rollout == "held" else WaitResult.ROLLING, status
     )
 
 
-def _is_issued(goal: WaitGoal, status: SecretStatus) -> bool:
+def _is_requested_credential_issued(goal: WaitGoal, status: SecretStatus) -> bool:
     """Return whether a credential, good or not, was issued for the awaited rotation request."""
-    return any(_answers_request(answer, goal.wanted, status) for answer in status.answers or ())
+    return any(
+        _fulfils_rotation_request(answer, goal.wanted, status) for answer in status.answers or ()
+    )
 
 
 def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdict:
     of_another_version = status.reason == Reason.ROLL_FAILED and result != WaitResult.FAILED
     message = mask_stored_text(status.error or status.message)  # older bridges did not mask
-    explain = with_cause if status.cause is None else summary_with_message
+    explain = summary_with_parsed_cause if status.cause is None else summary_with_message
     text = explain(status.summary, "" if of_another_version else message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)

@@ -16,12 +16,12 @@ from bridge.report.vault_status.explanation import (
     summary_with_message,
 )
 from bridge.report.vault_status.explanation import (
-    with_cause as with_cause,  # noqa: PLC0414 - released here
+    summary_with_parsed_cause as summary_with_parsed_cause,  # noqa: PLC0414 - released here
 )
 from bridge.report.vault_status.obstacles import (
     Obstacle,
-    hand_made_alias_obstacle,
-    hand_made_obstacle,
+    obstacle_for_hand_made_alias,
+    obstacle_for_hand_made_in_use,
 )
 
 _FORMER = {
@@ -51,7 +51,7 @@ _ALTHOUGH_IN_USE = {
 """By reason, the end of the summary "v2 is in use, but ...", if tasks have the newest version."""
 
 
-def _named(version: int | VersionName) -> str:
+def _version_text(version: int | VersionName) -> str:
     return str(VersionName(version) if isinstance(version, int) else version)
 
 
@@ -60,7 +60,7 @@ def failure_summary(
 ) -> str:
     """Return the part of a summary that says where a version failed."""
     where = f" on {abbreviated_list(services)}" if services else ""
-    return f"{_named(version)} failed{where}{' and was rolled back' if rolled_back else ''}"
+    return f"{_version_text(version)} failed{where}{' and was rolled back' if rolled_back else ''}"
 
 
 def secret_summary(
@@ -86,7 +86,7 @@ def secret_summary(
         is_issuing: Whether a new credential is due, which has no number yet.
         name: The name of the current version, once it is mirrored.
     """
-    used = _in_use(in_use)
+    used = _versions_in_use_text(in_use)
     current = "the secret"
     if status.vault_version:
         current = str(name or status.unmirrored_version_name(status.vault_version))
@@ -104,8 +104,8 @@ def secret_summary(
     return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
 
 
-def _in_use(names: Sequence[int | VersionName]) -> str:
-    versions = " and ".join(map(_named, names)) or "no version"
+def _versions_in_use_text(names: Sequence[int | VersionName]) -> str:
+    versions = " and ".join(map(_version_text, names)) or "no version"
     return f"{versions} {'are' if len(names) > 1 else 'is'} in use"
 
 
@@ -121,12 +121,12 @@ def _held_summary(
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
     if status.vault_version is None or (has_current and len(in_use) == 1):
-        return f"{_in_use(in_use)}, but {_problem(status, reason)}{why}"
+        return f"{_versions_in_use_text(in_use)}, but {_problem_text(status, reason)}{why}"
     where = " for some services" if has_current else ""
-    return f"{current} is held{where}{why}; {_in_use(in_use)}"
+    return f"{current} is held{where}{why}; {_versions_in_use_text(in_use)}"
 
 
-def _problem(status: SecretStatus, reason: Reason) -> str:
+def _problem_text(status: SecretStatus, reason: Reason) -> str:
     if status.lost and reason != Reason.LEASE_VANISHED:
         return "it is no longer valid, and its replacement is held"
     if status.reason == Reason.LEASE_ENDING:
@@ -192,28 +192,29 @@ def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> Secre
     """
     shown, hidden = obstacles[:MAX_OBSTACLES], len(obstacles[MAX_OBSTACLES:])
     texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
-    to_do = status.to_do or _for_operators(shown)
+    to_do = status.to_do or _steps_for_operators_text(shown)
     return replace(status, summary="; ".join((status.summary, *texts)), to_do=to_do)
 
 
-def _for_operators(obstacles: Sequence[Obstacle]) -> str:
+def _steps_for_operators_text(obstacles: Sequence[Obstacle]) -> str:
     steps = [obstacle.step for obstacle in obstacles if obstacle.step]
     return f"{ASK_OPERATORS} {'. Also '.join(steps)}" if steps else ""
 
 
 def hand_made_in_use_texts(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
     """Return the status summary and the advice while hand-made Docker secrets are in use."""
-    obstacle = hand_made_obstacle(hand_made, services)
-    return obstacle.text, _for_operators([obstacle])
+    obstacle = obstacle_for_hand_made_in_use(hand_made, services)
+    return obstacle.text, _steps_for_operators_text([obstacle])
 
 
 def hand_made_alias_texts(names: Sequence[str], condition: Condition) -> tuple[str, str]:
     """Return the status summary and the advice for a hand-made secret with the name of an alias."""
-    obstacle = hand_made_alias_obstacle(names, condition)
-    return obstacle.text, _for_operators([obstacle])
+    obstacle = obstacle_for_hand_made_alias(names, condition)
+    return obstacle.text, _steps_for_operators_text([obstacle])
 
 
 # Former names, which are released.
+with_cause = summary_with_parsed_cause
 explained = summary_with_message
 failure = failure_summary
 summary = secret_summary

@@ -24,7 +24,7 @@ from bridge.errors import (
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.swarm import engine_rights as rights
-from bridge.model.swarm.engine_rights import EngineRight
+from bridge.model.swarm.engine_rights import PermittedEngineCall
 from bridge.model.text.masking import mask_values
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
@@ -131,7 +131,7 @@ class Swarm:
         body: Json = {"Name": name, "Data": _base64(data), "Labels": dict(labels)}
         if template_driver:
             body["Templating"] = {"Name": template_driver}
-        with _masking(data):
+        with _masking_value_in_errors(data):
             return str(self._send(rights.CREATE_SECRET, body=body)["ID"])
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
@@ -142,7 +142,7 @@ class Swarm:
         for equal data.
         """
         body = {"Name": name, "Data": _base64(data), "Labels": {}}
-        with _masking(data):
+        with _masking_value_in_errors(data):
             try:
                 self._send(rights.LABEL_SECRET, {"version": 0}, body, id=secret_id)
             except OutOfSequence:
@@ -196,7 +196,7 @@ class Swarm:
 
     # --- requests --------------------------------------------------------------------------------
 
-    def _read(self, right: EngineRight, params: Json | None = None, **parts: str) -> Any:
+    def _read(self, right: PermittedEngineCall, params: Json | None = None, **parts: str) -> Any:
         try:
             return self._send(right, params, None, whole=False, **parts)
         except AnswerLost as lost:
@@ -204,7 +204,7 @@ class Swarm:
 
     def _send(
         self,
-        right: EngineRight,
+        right: PermittedEngineCall,
         params: Json | None = None,
         body: Json | None = None,
         *,
@@ -242,7 +242,7 @@ def _spec_name(raw: Any) -> object:
 
 
 @contextmanager
-def _masking(data: Concealed) -> Iterator[None]:
+def _masking_value_in_errors(data: Concealed) -> Iterator[None]:
     """Mask a request's value in its error: a proxy or a plugin may repeat the body (I6)."""
     try:
         yield

@@ -39,13 +39,13 @@ from bridge.model.swarm.engine_rights import (
     GUARD_REFUSAL_PREFIX,
     GUARD_WITHOUT_ENGINE,
     VERSION,
-    EngineRight,
+    PermittedEngineCall,
 )
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, RequestOutcome
 from bridge.servers.swarm.ssh import SshAdapter, SshFailed
-from bridge.servers.tls import TlsAdapter, cause_chain, client_context, tls_hint, tls_reason
+from bridge.servers.tls import TlsAdapter, cause_chain, client_context, tls_failure_reason, tls_hint
 
 TIMEOUT = 30.0
 """Request timeout in seconds. A manager without a leader answers only after 20 s."""
@@ -120,7 +120,7 @@ class Connection:
 
     def request(
         self,
-        right: EngineRight,
+        right: PermittedEngineCall,
         parts: Mapping[str, str],
         params: Json | None,
         body: Json | None,
@@ -159,16 +159,16 @@ class Connection:
         try:
             return answer.json() if answer.content else None
         except ValueError as error:
-            raise self._answer_lost(error) from None
+            raise self._answer_lost_error(error) from None
 
-    def events(self, right: EngineRight, params: Json) -> Iterator[Json]:
+    def events(self, right: PermittedEngineCall, params: Json) -> Iterator[Json]:
         """Yield the objects of a stream. The first one is empty and signals that it is open.
 
         Raises:
             NotGranted: The bridge does not have this right.
             SwarmUnreachable: The stream broke off, or could not be opened.
         """
-        session = self._negotiated_session(again=True)
+        session = self._session_with_known_api_version(again=True)
         try:
             answer = session.get(
                 self._url(right.path_with({})),
@@ -179,7 +179,7 @@ class Connection:
             )
             with answer:
                 self._raise_if_denied(right, answer)
-                self._raise_if_guard_lacks_engine(answer)
+                self._raise_if_guard_cannot_reach_engine(answer)
                 if message := _error_message(answer):
                     raise requests.exceptions.HTTPError(message)
                 yield {}
@@ -189,12 +189,12 @@ class Connection:
                     if line:
                         yield json.loads(line)
         except _TRANSPORT_ERRORS as error:
-            raise self._unreachable(error) from None
+            raise self._unreachable_error(error) from None
 
     def _send(
         self, method: str, path: str, params: Json | None, body: Json | None, *, again: bool
     ) -> requests.Response:
-        session = self._negotiated_session(again=again)
+        session = self._session_with_known_api_version(again=again)
         try:
             answer = session.request(
                 method,
@@ -208,7 +208,7 @@ class Connection:
         except _TRANSPORT_ERRORS as error:
             ENGINE.add(RequestOutcome.NO_ANSWER)
             self.close()
-            raise self._answer_lost(error) from None
+            raise self._answer_lost_error(error) from None
         ENGINE.add(_outcome(answer))
         reported_version = answer.headers.get("Api-Version", "")
         if reported_version == self._version:
@@ -222,18 +222,18 @@ class Connection:
 
     # --- API version -----------------------------------------------------------------------------
 
-    def _negotiated_session(self, *, again: bool) -> requests.Session:
+    def _session_with_known_api_version(self, *, again: bool) -> requests.Session:
         """Return a session with a known API version."""
         try:
             if self._session is None:
-                self._session, self._base = _session(self._settings)
+                self._session, self._base = _new_session_and_base_url(self._settings)
             session = self._session
             if again or not self._version:
                 self._version = ""
                 answer = self._request_version(session)
                 ENGINE.add(_outcome(answer))
                 self._raise_if_denied(VERSION, answer)
-                self._raise_if_guard_lacks_engine(answer)
+                self._raise_if_guard_cannot_reach_engine(answer)
                 answer.raise_for_status()
                 self._version, self._version_confirmed_at = (
                     self._supported_version(answer.json()),
@@ -241,7 +241,7 @@ class Connection:
                 )
         except _TRANSPORT_ERRORS as error:
             self.close()
-            raise self._unreachable(error) from None
+            raise self._unreachable_error(error) from None
         return session
 
     def _request_version(self, session: requests.Session) -> requests.Response:
@@ -271,7 +271,7 @@ class Connection:
 
     # --- errors ----------------------------------------------------------------------------------
 
-    def _raise_if_denied(self, right: EngineRight, answer: requests.Response) -> None:
+    def _raise_if_denied(self, right: PermittedEngineCall, answer: requests.Response) -> None:
         """Raise ``NotGranted`` if an answer shows that the bridge may not send this request."""
         if answer.status_code in _DENIED:
             detail = f"{answer.status_code}: {_error_message(answer)}"
@@ -281,7 +281,7 @@ class Connection:
             message = f"{right} is not granted at {self._settings.host} ({detail})"
             raise NotGranted(message, hint=hint)
 
-    def _raise_if_guard_lacks_engine(self, answer: requests.Response) -> None:
+    def _raise_if_guard_cannot_reach_engine(self, answer: requests.Response) -> None:
         """Raise ``SwarmUnreachable`` with the guard's own words; ``docker.host`` is right then."""
         message = _error_message(answer)
         if message.startswith(GUARD_WITHOUT_ENGINE):
@@ -311,11 +311,11 @@ class Connection:
             return AnswerLost(f"the engine failed ({status}: {text})")
         return SwarmRefused(text)
 
-    def _answer_lost(self, error: Exception) -> AnswerLost:
-        unreachable = self._unreachable(error)
+    def _answer_lost_error(self, error: Exception) -> AnswerLost:
+        unreachable = self._unreachable_error(error)
         return AnswerLost(unreachable.message, hint=unreachable.hint)
 
-    def _unreachable(self, error: Exception) -> SwarmUnreachable:
+    def _unreachable_error(self, error: Exception) -> SwarmUnreachable:
         ssh_error = next(
             (wrapped for wrapped in cause_chain(error) if isinstance(wrapped, SshFailed)), None
         )
@@ -325,7 +325,7 @@ class Connection:
             ((cause, hint) for marker, cause, hint in _DIAGNOSES if marker in text),
             (fallback, _HOST_HINT),
         )
-        if reason := tls_reason(error):
+        if reason := tls_failure_reason(error):
             cause, hint = f"TLS: {reason}", tls_hint(reason, "docker")
         return SwarmUnreachable(
             f"no usable answer from the Docker engine at {self._settings.host}"
@@ -367,7 +367,7 @@ def _outcome(answer: requests.Response) -> RequestOutcome:
     return RequestOutcome.UNAVAILABLE if is_server_error else RequestOutcome.REFUSED
 
 
-def _session(settings: DockerSettings) -> tuple[requests.Session, str]:
+def _new_session_and_base_url(settings: DockerSettings) -> tuple[requests.Session, str]:
     """Return a session for the engine and its base URL; nothing is sent."""
     session: requests.Session
     if settings.host.startswith("ssh://"):

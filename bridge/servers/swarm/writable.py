@@ -1,7 +1,7 @@
 """The engine calls that carry out a plan, and a base for the classes that wrap them.
 
-An action's call passes through ``SwarmWithLabelCopies`` and then ``InvalidatingSwarm`` before it
-reaches ``Swarm``, which documents each call's errors.
+An action's call passes through ``SwarmWithLabelCopies`` and then ``CacheInvalidatingSwarm`` before
+it reaches ``Swarm``, which documents each call's errors.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ class SecretId:
     accessor: str = field(repr=False)
 
 
-class Admin:
+class VaultAdminClient:
     """Reads and writes with an administrator's token.
 
     Every method raises ``VaultUnreachable`` if Vault gives no usable answer, and ``VaultRefused``
@@ -58,7 +58,7 @@ class Admin:
         """Return the ``data`` at an API path; None if the path does not exist."""
         if path.startswith(f"{_AUTH_METHODS}/"):
             return self._find_auth_method(path)
-        return self._find(path)
+        return self._read_or_none(path)
 
     def mount_of(self, path: str) -> tuple[str, str]:
         """Return the mount that serves a path, and its engine type; empty if Vault hides it."""
@@ -68,22 +68,22 @@ class Admin:
     def _find_auth_method(self, path: str) -> Json | None:
         """Most administrators may list the auth methods, and only some may read a single one."""
         try:
-            methods = self._find(_AUTH_METHODS) or {}
+            methods = self._read_or_none(_AUTH_METHODS) or {}
         except VaultRefused as refused_list:
             try:
-                return self._find(path)
+                return self._read_or_none(path)
             except VaultRefused:
                 raise refused_list from None
         method: Json | None = methods.get(f"{path.removeprefix(f'{_AUTH_METHODS}/')}/")
         return method
 
-    def _find(self, path: str) -> Json | None:
+    def _read_or_none(self, path: str) -> Json | None:
         try:
             answer = self._http.get(quote(path), self._token)
         except HttpError as error:
-            if _is_absent(error, path):
+            if _means_path_is_absent(error, path):
                 return None
-            raise _refusal(error, path, "read") from None
+            raise _admin_request_error(error, path, "read") from None
         data = answer.get("data") if isinstance(answer, dict) else None
         return data if isinstance(data, dict) else {}
 
@@ -92,7 +92,7 @@ class Admin:
         try:
             answer = self._http.post(quote(path), self._token, dict(fields), write=True)
         except HttpError as error:
-            raise _refusal(error, path, "update") from None
+            raise _admin_request_error(error, path, "update") from None
         data: Any = answer.get("data") if isinstance(answer, dict) else None
         return data if isinstance(data, dict) else {}
 
@@ -118,14 +118,14 @@ class Admin:
     end_secret_id = destroy_secret_id  # released name
 
 
-def _is_absent(error: HttpError, path: str) -> bool:
+def _means_path_is_absent(error: HttpError, path: str) -> bool:
     if error.not_found:
         return "namespace not found" not in error.text
     # An auth method that is not enabled gives ``400 No auth engine at approle/``.
     return path.startswith("sys/auth/") and error.status == requests.codes.bad_request
 
 
-def _refusal(error: HttpError, path: str, capability: str) -> VaultRefused:
+def _admin_request_error(error: HttpError, path: str, capability: str) -> VaultRefused:
     if error.forbidden:
         needed = f"`{capability}`"
         if capability == "update" and path.startswith(f"{_AUTH_METHODS}/"):
@@ -140,3 +140,7 @@ def _refusal(error: HttpError, path: str, capability: str) -> VaultRefused:
     return VaultRefused(
         Reason.VAULT_REFUSED, f"Vault refuses {capability} of {path} ({error.text})"
     )
+
+
+# Former names, which are released.
+Admin = VaultAdminClient

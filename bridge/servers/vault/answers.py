@@ -39,14 +39,14 @@ _ROLE_ERROR = re.compile(r"unknown role|no static role|namespace not found|no ha
 """Vault's own refusals on these paths, besides ``_PERMANENT``; they quote only names."""
 
 
-def without_statement(text: str) -> str:
+def without_quoted_statement(text: str) -> str:
     """Return a database's answer without the quoted statement, which contains the password."""
     return mask_database_text(text)
 
 
-def _masked(message: str, api_path: str) -> str:
+def _mask_quoted_passwords(message: str, api_path: str) -> str:
     """Return one of Vault's messages without a password that another server has quoted (I6)."""
-    message = without_statement(message)
+    message = without_quoted_statement(message)
     if _ISSUING_PATH.search(api_path) and not (
         _ROLE_ERROR.search(message) or _PERMANENT.search(message)
     ):
@@ -88,7 +88,7 @@ class HttpError(Exception):
         self.body: Json | None = body if _is_vault_body(body) else None
         self.errors: tuple[str, ...] = tuple((self.body or {}).get("errors") or ())
         lines = [_mask_sent_values(" ".join(error.split()), sent or {}) for error in self.errors]
-        message = "; ".join(_masked(line, self.api_path) for line in lines)
+        message = "; ".join(_mask_quoted_passwords(line, self.api_path) for line in lines)
         # Judge the unmasked lines: masking may remove the phrases that indicate an outage.
         self.database_is_away = _is_database_outage("; ".join(lines))
         self.text = f"{self.status} {message}".strip()
@@ -233,4 +233,5 @@ _NO_CONNECTION = re.compile(
 
 
 # Former names, which are released.
+without_statement = without_quoted_statement
 outage = outage_from_error

@@ -36,12 +36,12 @@ _T = TypeVar("_T")
 _Write = MintGeneration | TendGeneration
 
 
-class StillRunning(Exception):
+class WriteStillRunning(Exception):
     """The write has no answer yet; ``BackgroundWrites.finished`` yields it later."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Pending:
+class _PendingWrite:
     action: _Write
     result: Future[Any]
     finish: Callable[[], Outcome] | None
@@ -67,7 +67,7 @@ class BackgroundWrites:
         self._cancellation = cancellation or Cancellation()
         self._wake: Callable[[], object] | None = None
         self._idle: Vault | None = None
-        self._pending: list[_Pending] = []
+        self._pending: list[_PendingWrite] = []
 
     @contextmanager
     def enabled(self, wake: Callable[[], object]) -> Iterator[None]:
@@ -133,9 +133,9 @@ class BackgroundWrites:
         session.set_cancellation(cancellation.for_background_thread(lambda: not self._leads()))
         cancellation.run(start, write=True)
         if not result.done():
-            self._pending.append(_Pending(action, result, finish, boot_clock()))
+            self._pending.append(_PendingWrite(action, result, finish, boot_clock()))
             result.add_done_callback(lambda _: wake())
-            raise StillRunning
+            raise WriteStillRunning
         session.set_cancellation(cancellation)
         self._idle = session
         return on_result(result.result())
@@ -150,7 +150,7 @@ class BackgroundWrites:
 
     def blocks(self, action: Action) -> bool:
         """Return whether an action conflicts with a write whose result is still uncollected."""
-        return any(_conflicts(pending, action) for pending in self._pending)
+        return any(_conflicts_with_pending_write(pending, action) for pending in self._pending)
 
     def drop_results(self) -> None:
         """Drop all results. A credential that nobody commits expires with its custody token.
@@ -164,7 +164,7 @@ class BackgroundWrites:
     forget = drop_results  # released name
 
 
-def _conflicts(pending: _Pending, action: Action) -> bool:
+def _conflicts_with_pending_write(pending: _PendingWrite, action: Action) -> bool:
     running = pending.action
     if running.secret not in affected_names(action)[0]:
         return False
@@ -179,3 +179,7 @@ def _conflicts(pending: _Pending, action: Action) -> bool:
             return boot_clock() < pending.since + max(MIN_RENEWAL_RETRY_SECONDS, running.patience)
         case _:
             return True
+
+
+# Former names, which are released.
+StillRunning = WriteStillRunning

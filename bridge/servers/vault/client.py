@@ -13,7 +13,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.folders import Folders, PathLister
+from bridge.servers.vault.folders import FolderMetadataLister, PathLister
 from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.leases import Leases
@@ -59,7 +59,7 @@ class Vault:
         self.namespace = settings.namespace
         self._session = Session(self._http, self._login, settings.namespace)
         self.kv = KvClient(self._session)
-        self.folders = Folders(self._session)
+        self.folders = FolderMetadataLister(self._session)
         self.lists = PathLister(self._session, self.kv)
         self.leases = Leases(self._session, settings.custody, login_path(settings.auth))
         self.statics = StaticRoleClient(self._session)

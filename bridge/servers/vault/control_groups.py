@@ -23,7 +23,7 @@ LONGEST_PAUSE = 900.0
 _WRAP_INFO = re.compile(rb'"wrap_info":\s*\{')
 
 
-class Wrapped(HttpError):
+class HeldByControlGroup(HttpError):
     """A wrapping token in place of the answer to a request, which was not carried out."""
 
     def __init__(self, answer: requests.Response, *, prefix: str = "") -> None:
@@ -34,7 +34,7 @@ class Wrapped(HttpError):
         )
 
 
-def is_held(answer: requests.Response, requested_ttl: int = 0) -> bool:
+def is_held_by_control_group(answer: requests.Response, requested_ttl: int = 0) -> bool:
     """Return whether a successful answer is wrapped other than requested.
 
     Args:
@@ -52,7 +52,7 @@ def is_held(answer: requests.Response, requested_ttl: int = 0) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class _Hold:
+class _HeldRequest:
     answer: requests.Response = field(repr=False)
     count: int
     until: float
@@ -67,7 +67,7 @@ class HeldRequests:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._holds: dict[str, _Hold] = {}
+        self._holds: dict[str, _HeldRequest] = {}
 
     def recent_answer(self, request: str) -> requests.Response | None:
         """Return the wrapped answer to a request if it is too early to send that again."""
@@ -79,7 +79,7 @@ class HeldRequests:
         previous = self._holds.get(request)
         count = previous.count + 1 if previous else 1
         pause = backoff_delay(count, FIRST_PAUSE, LONGEST_PAUSE)
-        self._holds[request] = _Hold(answer, count, self._clock() + pause)
+        self._holds[request] = _HeldRequest(answer, count, self._clock() + pause)
 
     def forget(self, request: str) -> None:
         """Record that a request was carried out."""

@@ -15,7 +15,7 @@ Files = tuple[bytes, ...]
 Method = AppRole | JwtLogin | CertLogin  # offered by earlier releases; see `AuthMethod.logs_in`
 
 
-def text_of(content: bytes) -> str:
+def decode_and_strip(content: bytes) -> str:
     """Return a file's text without surrounding whitespace."""
     return decode(content).strip()
 
@@ -60,19 +60,19 @@ class LoginCredential:
         if self.tokenless or not self.file_paths:
             return (b"",)  # there is nothing to read, which is not a failure
         try:
-            files = tuple(map(self._content, self.file_paths))
+            files = tuple(map(self._given_or_file_content, self.file_paths))
             return () if any(map(self._content_error, self.file_paths, files)) else files
         except OSError:
             return ()
 
-    def _content(self, name: str) -> bytes:
+    def _given_or_file_content(self, name: str) -> bytes:
         return self.given.encode(errors="replace") if self.given else read_bytes(name)
 
     def unreadable_file_error(self) -> LoginRefused:
         """Return the error for a file that cannot be used."""
         for name in self.file_paths:
             try:
-                problem = self._content_error(name, self._content(name))
+                problem = self._content_error(name, self._given_or_file_content(name))
             except OSError as error:
                 return LoginRefused(
                     f"cannot read {name} ({error.strerror})",
@@ -86,7 +86,7 @@ class LoginCredential:
 
     def _content_error(self, name: str, content: bytes) -> str:
         """Return why a file's content cannot be a credential, without quoting any of it."""
-        text = text_of(content)
+        text = decode_and_strip(content)
         if not text:
             return "is empty: it must hold the credential for Vault, see `vault.auth`"
         if name == self._auth.bearer_file and not all("!" <= letter <= "~" for letter in text):
@@ -100,7 +100,7 @@ class LoginCredential:
             LoginRefused: A wrapping token does not contain what it should.
             VaultUnreachable: Vault gives no usable answer.
         """
-        body = self._auth.login_body([text_of(content) for content in files])
+        body = self._auth.login_body([decode_and_strip(content) for content in files])
         if secret_id_file := self._auth.secret_id:
             content = files[self.file_paths.index(secret_id_file.path)]
             body["secret_id"] = self._load_secret_id(secret_id_file, content)
@@ -111,7 +111,7 @@ class LoginCredential:
     def _load_secret_id(self, file: SecretIdFile, content: bytes) -> str:
         """Return the secret id and keep it in memory, since a token can be unwrapped only once."""
         if self._last_secret_id is None or self._last_secret_id[0] != content:
-            text = text_of(content)
+            text = decode_and_strip(content)
             if file.wrapped:
                 text = unwrap_secret_id(self._http, text, mount=self._auth.mount, file=file.path)
             self._last_secret_id = content, text
@@ -119,4 +119,5 @@ class LoginCredential:
 
 
 # Former names, which are released.
+text_of = decode_and_strip
 Credential = LoginCredential

@@ -18,7 +18,7 @@ LONGEST_GAP = 60.0
 _MAX_REQUESTS = 10_000
 
 
-class Denials:
+class DeniedRequests:
     """The requests that Vault answers with 403. Times are of any one clock."""
 
     def __init__(self) -> None:

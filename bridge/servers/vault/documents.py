@@ -28,7 +28,7 @@ class CheckAndSetFailed(VaultError):
     """A check-and-set write lost against a concurrent write."""
 
 
-class TooManyStrings(VaultError):
+class JsonLimitExceeded(VaultError):
     """A write has more strings, entries or elements than the listener allows in a request."""
 
 
@@ -49,7 +49,7 @@ class StoredDocument:
     data: Json | None = None
 
 
-class Documents:
+class KvDocumentStore:
     """Documents in one KV v2 mount. Every method raises ``VaultError``."""
 
     def __init__(self, session: Session, mount: str) -> None:
@@ -120,7 +120,9 @@ class Documents:
             if "check-and-set parameter did not match" in error.text:
                 raise CheckAndSetFailed(f"somebody else has written {api_path}") from None
             if _TOO_MANY.search(error.text):
-                raise TooManyStrings(f"{api_path} has too many entries for one request") from None
+                raise JsonLimitExceeded(
+                    f"{api_path} has too many entries for one request"
+                ) from None
             folder, denied = Folder("", self._mount, path.rpartition("/")[0]), "permission denied"
             raise error_for_response(
                 error, folder, api_path, capability, denied=denied, asked=api_path
@@ -152,12 +154,12 @@ def find_mount(read: Callable[[str], Any], path: str, *, in_namespace: bool) -> 
             mount = data_of(read(quote(f"{child}sys/internal/ui/mounts/{below}")))
         except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
             continue
-        if name := _mount_as_in_path(below, str(mount.get("path", ""))):
-            return child + name, _engine(mount)
+        if name := _mount_prefix_of_path(below, str(mount.get("path", ""))):
+            return child + name, _engine_type_and_version(mount)
     return "", ""
 
 
-def _mount_as_in_path(path: str, mount: str) -> str | None:
+def _mount_prefix_of_path(path: str, mount: str) -> str | None:
     """Return the mount as the path names it. Vault puts all namespaces before a child's mount."""
     name = mount.strip("/")
     while name and not f"{path}/".startswith(f"{name}/"):
@@ -171,10 +173,14 @@ def kv2_mounts(session: Session) -> list[str]:
         mounts = data_of(session.read("sys/internal/ui/mounts")).get("secret") or {}
     except (HttpError, LoginRefused, NotVault):
         return []
-    return sorted(path.strip("/") for path, mount in mounts.items() if _engine(mount) == "kv2")
+    return sorted(
+        path.strip("/")
+        for path, mount in mounts.items()
+        if _engine_type_and_version(mount) == "kv2"
+    )
 
 
-def _engine(mount: Json) -> str:
+def _engine_type_and_version(mount: Json) -> str:
     engine_type = str(mount.get("type"))
     version = (mount.get("options") or {}).get("version", "1") if engine_type == "kv" else ""
     return f"{engine_type}{version}"
@@ -187,5 +193,7 @@ def _parse_version(metadata: Json, data: Json | None = None) -> StoredDocument:
 
 
 # Former names, which are released.
+TooManyStrings = JsonLimitExceeded
+Documents = KvDocumentStore
 WrittenMeanwhile = CheckAndSetFailed
 Stored = StoredDocument

@@ -37,7 +37,7 @@ Read = Callable[[Mapping[str, Any]], Document]
 """Parses a metadata document. Raises as ``Kind.look`` does if the document is malformed."""
 
 
-class Folders:
+class FolderMetadataLister:
     """Lists the metadata of folders (``detailed-metadata``), page by page.
 
     The unit caches the pages of the previous poll. A page that has not changed is not parsed again.
@@ -66,16 +66,16 @@ class Folders:
         pages: dict[str, CachedResponse] = {}
         remaining, listed_count, after = list(names), 0, ""
         while remaining:
-            after = max(after, _predecessor(remaining[0]))
+            after = max(after, _string_sorting_just_before(remaining[0]))
             limit = min(PAGE_SIZE, len(remaining) * (1 + MAX_UNWANTED_PER_NAME))
-            api_path = _list_path(unit.folder, limit, after)
+            api_path = _api_path_of_list_page(unit.folder, limit, after)
             try:
                 content = self._session.read_bytes(api_path, patient=patient)
                 pages[api_path] = page = _parse_page(
                     content, remaining, read, unit.pages.get(api_path)
                 )
             except HttpError as error:
-                reason = _unlistable_reason(error)
+                reason = _why_folder_cannot_be_listed(error)
                 if reason:
                     return reason
                 break  # nothing is listed after that name
@@ -96,12 +96,12 @@ class Folders:
         return documents
 
 
-def _list_path(folder: Folder, limit: int, after: str) -> str:
+def _api_path_of_list_page(folder: Folder, limit: int, after: str) -> str:
     api_path = quote(f"{folder.mount}/detailed-metadata/{folder.path}".rstrip("/"))
     return f"{api_path}/?list=true&limit={limit}&after={quote(after, safe='')}"
 
 
-def _predecessor(name: str) -> str:
+def _string_sorting_just_before(name: str) -> str:
     """Return a string that sorts just before a name.
 
     A list starts behind the name in ``after``, so this one makes it start at the name. The server
@@ -148,7 +148,7 @@ def _parse_page(
     return CachedResponse(digest, documents, last, len(keys))
 
 
-def _unlistable_reason(error: HttpError) -> UnbatchedReason | None:
+def _why_folder_cannot_be_listed(error: HttpError) -> UnbatchedReason | None:
     """Return why an error answer rules out listing the folder; None if the list is just empty."""
     if error.forbidden:
         return UnbatchedReason.NOT_GRANTED  # the policy has no `list` for the folder
@@ -205,7 +205,7 @@ class PathLister:
             except HttpError as error:
                 requests_sent += 1
                 if not folder:
-                    raise self._refusal(error, prefix) from None
+                    raise self._error_for_failed_listing(error, prefix) from None
                 if error.forbidden:
                     denied.append(folder)
                 elif error.errors or not error.not_found:  # else it was just emptied
@@ -219,7 +219,7 @@ class PathLister:
 
     below = list_paths  # released name
 
-    def _refusal(self, error: HttpError, prefix: Prefix) -> VaultError:
+    def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
         api_path = f"{prefix.mount}/metadata/{prefix.place}"
         message = f"there is no path below {prefix} in Vault"
         hint = "write one, or correct `mount` and `prefix`"
@@ -231,4 +231,5 @@ class PathLister:
 
 
 # Former names, which are released.
+Folders = FolderMetadataLister
 Lists = PathLister

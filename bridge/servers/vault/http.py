@@ -36,11 +36,30 @@ from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.throttle import PAUSE, Throttle
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, RequestOutcome
-from bridge.servers.vault.answers import HttpError, Json, outage_from_error, without_statement
-from bridge.servers.vault.control_groups import HeldRequests, Wrapped, is_held
+from bridge.servers.vault.answers import (
+    HttpError,
+    Json,
+    outage_from_error,
+    without_quoted_statement,
+)
+from bridge.servers.vault.control_groups import (
+    HeldByControlGroup,
+    HeldRequests,
+    is_held_by_control_group,
+)
 from bridge.servers.vault.transport import base_url, connection_error, open_session
 
-__all__ = ["Answer", "Api", "Http", "HttpError", "Json", "RateLimit", "without_statement"]
+__all__ = [
+    "Answer",
+    "Api",
+    "Http",
+    "HttpError",
+    "HvacAdapter",
+    "Json",
+    "RateLimit",
+    "without_quoted_statement",
+    "without_statement",
+]
 
 Answer = HttpError  # its name in earlier releases
 
@@ -84,7 +103,7 @@ _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-acce
 _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
 
 
-class _WrongPrefix(VaultUnreachable):
+class _WrongAddressPrefix(VaultUnreachable):
     """Requests reach Vault with the path prefix of its address still on them."""
 
 
@@ -178,7 +197,7 @@ def _mount_of(api_path: str) -> str:
     return api_path.partition("/")[0]
 
 
-class Api(JSONAdapter):
+class HvacAdapter(JSONAdapter):
     """hvac's API, without ``hvac.Client``, which takes a token and CAs from the environment.
 
     Args:
@@ -238,9 +257,9 @@ class Http:
             self._client.close()
             self._client = None
 
-    def api(self, token: str = "") -> Api:
+    def api(self, token: str = "") -> HvacAdapter:
         """Return hvac's API for a token."""
-        return Api(partial(self.request, token=token))
+        return HvacAdapter(partial(self.request, token=token))
 
     def get(self, place: str, token: str, *, write: bool = False) -> Any:
         """Send a GET request."""
@@ -256,15 +275,15 @@ class Http:
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
-        answer = self._exchange("get", "v1/sys/health", {})
+        answer = self._send_within_rate_limit("get", "v1/sys/health", {})
         VAULT.add(RequestOutcome.DONE)
         body = _json_or_none(answer)
         if isinstance(body, dict) and ("sealed" in body or "initialized" in body):
             self._limit.prefix_works = True
             return body
         refused = HttpError(answer, body, prefix=self._prefix)
-        if self._may_be_wrong_prefix(refused):
-            raise _WrongPrefix(
+        if self._may_mean_wrong_address_prefix(refused):
+            raise _WrongAddressPrefix(
                 f"Vault at {self._settings.address} does not know the path {self._prefix}/v1/",
                 hint="let the reverse proxy strip that prefix, or leave it out of the address",
                 everywhere=True,
@@ -272,15 +291,15 @@ class Http:
         error = outage_from_error(refused, self._settings.address, database=False)
         raise error or VaultUnreachable(f"Vault answered {answer.status_code} for sys/health")
 
-    def _may_be_wrong_prefix(self, refused: HttpError) -> bool:
+    def _may_mean_wrong_address_prefix(self, refused: HttpError) -> bool:
         """Return whether a 404 is ambiguous: outside ``/v1/`` OpenBao answers as for no secret."""
         is_bare = refused.not_found and refused.body == {"errors": []}
         return is_bare and bool(self._prefix) and not self._limit.prefix_works
 
-    def _raise_if_prefix_is_wrong(self) -> None:
+    def _raise_if_address_prefix_is_wrong(self) -> None:
         try:
             self.health()
-        except _WrongPrefix:
+        except _WrongAddressPrefix:
             raise
         except NotVault:
             return  # a gateway may block this path alone
@@ -313,39 +332,39 @@ class Http:
         """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
         request = f"{method} {place}"
         if (held := self._limit.held.recent_answer(request)) is not None:
-            raise Wrapped(held, prefix=self._prefix)
+            raise HeldByControlGroup(held, prefix=self._prefix)
         headers = self._headers(place, token)
         if method == "patch":
             headers["Content-Type"] = "application/merge-patch+json"
         pauses = iter(STANDBY_RETRY_PAUSES if "X-Vault-Index" in headers else ())
         while True:
-            answer = self._exchange(method, f"v1/{place}", headers, json, write=write)
+            answer = self._send_within_rate_limit(method, f"v1/{place}", headers, json, write=write)
             if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
                 self._limit.record_admitted(place)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 self._limit.prefix_works = True
-                self._raise_if_held(request, answer, headers)
+                self._raise_if_held_by_control_group(request, answer, headers)
                 VAULT.add(RequestOutcome.DONE)
                 return self._parse_success(answer, place, write=write, parse=parse)
             refused = HttpError(answer, _json_or_none(answer), json, prefix=self._prefix)
             VAULT.add(
                 RequestOutcome.UNAVAILABLE if refused.is_transient else RequestOutcome.REFUSED
             )
-            if self._may_be_wrong_prefix(refused):
-                self._raise_if_prefix_is_wrong()
+            if self._may_mean_wrong_address_prefix(refused):
+                self._raise_if_address_prefix_is_wrong()
             # In both cases nothing was done, so a write may be repeated too.
             if refused.is_standby_behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)
             elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
                 raise self._error_for(refused, place, write=write)
 
-    def _raise_if_held(
+    def _raise_if_held_by_control_group(
         self, request: str, answer: requests.Response, headers: dict[str, str]
     ) -> None:
-        if is_held(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
+        if is_held_by_control_group(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
             VAULT.add(RequestOutcome.REFUSED)
             self._limit.held.record(request, answer)
-            raise Wrapped(answer, prefix=self._prefix)
+            raise HeldByControlGroup(answer, prefix=self._prefix)
         self._limit.held.forget(request)
 
     def _headers(self, api_path: str, token: str) -> dict[str, str]:
@@ -387,7 +406,7 @@ class Http:
         with suppress(VaultUnreachable, KeyError, TypeError):
             entry = {"type": "token_accessor", "value": created["auth"]["accessor"]}
             for program in ("proxy", "agent"):
-                if self._exchange("post", f"{program}/v1/cache-clear", {}, entry).ok:
+                if self._send_within_rate_limit("post", f"{program}/v1/cache-clear", {}, entry).ok:
                     return
 
     def _error_for(self, refused: HttpError, api_path: str, *, write: bool) -> Exception:
@@ -400,7 +419,7 @@ class Http:
         self.close()  # behind the same address another node may answer a new connection
         return error
 
-    def _exchange(
+    def _send_within_rate_limit(
         self,
         method: str,
         path: str,
@@ -449,3 +468,8 @@ def _json_or_none(answer: requests.Response) -> Any:
         return answer.json() if answer.content else None
     except ValueError:
         return None
+
+
+# Former names, which are released.
+without_statement = without_quoted_statement
+Api = HvacAdapter

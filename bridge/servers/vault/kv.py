@@ -43,7 +43,7 @@ class KvClient:
         try:
             answer = api.kv.read_secret_metadata(path.place, path.mount)
         except HttpError as error:
-            raise self._refusal(error, path, "metadata") from None
+            raise self._error_for_failed_read(error, path, "metadata") from None
         return data_of(answer)
 
     def read_version(self, path: Source, version: int) -> Json:
@@ -59,7 +59,7 @@ class KvClient:
                 raise VaultRefused(
                     Reason.VERSION_DELETED, f"version {version} of {path} cannot be read any more"
                 ) from None
-            raise self._refusal(error, path, "data") from None
+            raise self._error_for_failed_read(error, path, "data") from None
         data = data_of(answer)
         if not isinstance(data.get("data"), dict) or not isinstance(data.get("metadata"), dict):
             raise VaultRefused(Reason.VERSION_DELETED, f"version {version} of {path} has no data")
@@ -87,7 +87,7 @@ class KvClient:
 
     # --- answers ---------------------------------------------------------------------------------
 
-    def _refusal(self, error: HttpError, path: Source, part: str) -> VaultError:
+    def _error_for_failed_read(self, error: HttpError, path: Source, part: str) -> VaultError:
         """Return the error for an answer that is not a success.
 
         Args:
@@ -103,10 +103,10 @@ class KvClient:
                 ),
             )
         if error.not_found:
-            return missing_mount_error(error, path) or self._path_missing(path)
+            return missing_mount_error(error, path) or self._missing_path_error(path)
         return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {path}")
 
-    def _path_missing(self, path: Source) -> VaultError:
+    def _missing_path_error(self, path: Source) -> VaultError:
         return self.error_if_not_kv2(path) or VaultRefused(
             Reason.PATH_MISSING,
             f"there is nothing at {path} in Vault",
@@ -138,7 +138,7 @@ class KvClient:
 
     def _suggest_path(self, path: Source) -> str:
         """Return a hint naming an existing path that was probably meant; empty if none exists."""
-        for mount, shorter in _candidate_paths(path):
+        for mount, shorter in _possible_path_corrections(path):
             try:
                 self._session.reads_without_retry.kv.read_secret_metadata(shorter, mount)
             except (HttpError, VaultError):
@@ -163,7 +163,7 @@ class KvClient:
 _API_SEGMENTS = ("data", "metadata")
 
 
-def _candidate_paths(path: Source) -> Iterator[tuple[str, str]]:
+def _possible_path_corrections(path: Source) -> Iterator[tuple[str, str]]:
     """Yield variants of mount and path without API segments or a repeated mount name."""
     base, _, last = path.mount.rpartition("/")
     for mount in (base if last in _API_SEGMENTS else "", path.mount):

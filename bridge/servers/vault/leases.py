@@ -36,6 +36,7 @@ __all__ = [
     "Issued",
     "IssuedCredential",
     "Leases",
+    "database_error_in_answer",
     "refused_statement",
 ]
 
@@ -59,7 +60,7 @@ It excludes the error classes for a lost connection, a full server, and a shutdo
 """
 
 
-def refused_statement(text: str) -> str:
+def database_error_in_answer(text: str) -> str:
     """Return the database's message in Vault's answer; empty if it refused no statement."""
     match = _REFUSED_STATEMENT.search(text)
     return match[0] if match else ""
@@ -130,7 +131,7 @@ class Leases:
         if self._session.http.replaces_tokens():
             message = f"no custody token can hold a lease of {role}"
             raise VaultRefused(Reason.CUSTODY_REFUSED, message, hint=FORCED_TOKEN)
-        custody = self._custody_token(role, meta)
+        custody = self._create_custody_token(role, meta)
         token, accessor = str(custody.get("client_token")), str(custody.get("accessor") or "")
         if not accessor or custody.get("token_type") == "batch":
             raise VaultRefused(
@@ -141,7 +142,7 @@ class Leases:
         if custody.get("orphan") is False:
             self._session.login.has_children = True
         try:
-            issued = self._issued(role, token, accessor)
+            issued = self._issue_with_custody_token(role, token, accessor)
         except BaseException:
             self.revoke_token_unless_held(accessor)
             raise
@@ -174,7 +175,7 @@ class Leases:
                     return True
         return False
 
-    def _custody_token(self, role: Source, meta: dict[str, str]) -> Json:
+    def _create_custody_token(self, role: Source, meta: dict[str, str]) -> Json:
         custody = self._custody
         if custody is None:
             return self._session.run_cancellable(self._session.login.log_in_for_extra_token)
@@ -191,16 +192,18 @@ class Leases:
                 Reason.CUSTODY_REFUSED,
                 f"Vault makes no custody token for {role} with the token role"
                 f" {custody.token_role} ({error.text})",
-                hint=_custody_hint(error),
+                hint=_hint_for_refused_custody_token(error),
             ) from None
         return data_of(answer, "auth")
 
-    def _issued(self, role: Source, token: str, accessor: str) -> IssuedCredential:
+    def _issue_with_custody_token(
+        self, role: Source, token: str, accessor: str
+    ) -> IssuedCredential:
         try:
             answer = self._request_credential(role, token) or {"lease_id": ""}
             lease = str(answer["lease_id"] or "")
         except HttpError as error:
-            raise _issue_error(error, role) from None
+            raise _error_for_failed_issuing(error, role) from None
         except PARSE_ERRORS as error:
             raise LeaseNotRevoked(error) from None  # without its id, no lookup confirms its end
         if not lease:
@@ -211,7 +214,7 @@ class Leases:
         user = fields.get("username") if isinstance(fields, dict) else None
         lookup = None
         try:
-            lookup = self._new_lease(lease, role)
+            lookup = self._look_up_new_lease(lease, role)
             return _validated_credential(role, answer, lookup, accessor)
         except VaultRefused as error:
             is_gone = self.discard(lease, accessor)
@@ -219,7 +222,7 @@ class Leases:
                 raise
             raise LeaseNotRevoked(error, user) from None
 
-    def _new_lease(self, lease: str, role: Source) -> Json:
+    def _look_up_new_lease(self, lease: str, role: Source) -> Json:
         for pause in (*STANDBY_RETRY_PAUSES, 0.0):  # a standby may not have the lease yet
             if lookup := self.lease(lease):
                 return lookup
@@ -274,7 +277,7 @@ class Leases:
             try:
                 self._session.writes.leases.renew_lease(lease)
             except HttpError as error:
-                if user and _reports_missing(error, user):
+                if user and _reports_missing_user(error, user):
                     message = "the database answers its renewal that the user does not exist"
                     raise VaultRefused(Reason.LEASE_VANISHED, message) from None
                 raise
@@ -347,7 +350,7 @@ def _validated_credential(
         raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
 
-def _reports_missing(error: HttpError, user: str) -> bool:
+def _reports_missing_user(error: HttpError, user: str) -> bool:
     """Return whether a database says that this user is missing, rather than a group or a table.
 
     PostgreSQL translates its messages, so its code for an undefined object counts too.
@@ -356,7 +359,7 @@ def _reports_missing(error: HttpError, user: str) -> bool:
     return any(re.search(missing_user, message, re.IGNORECASE) for message in error.errors)
 
 
-def _issue_error(error: HttpError, role: Source) -> VaultError:
+def _error_for_failed_issuing(error: HttpError, role: Source) -> VaultError:
     reason, message = Reason.VAULT_REFUSED, f"Vault answered {error.text} for {role}"
     hint = refusal_remedy(error)
     if error.forbidden:
@@ -367,7 +370,7 @@ def _issue_error(error: HttpError, role: Source) -> VaultError:
             hint = "the custody token expired meanwhile: raise `vault.custody.provisional_ttl`"
     elif error.status == HTTPStatus.METHOD_NOT_ALLOWED:
         hint = "correct `method`"
-    elif not hint and (refused := refused_statement(error.text)):
+    elif not hint and (refused := database_error_in_answer(error.text)):
         message = f"the database refuses a creation statement of {role}: {refused}"
         hint = "correct the role's `creation_statements`"
         if MASK in refused:
@@ -378,7 +381,7 @@ def _issue_error(error: HttpError, role: Source) -> VaultError:
 _ON_LOGIN_ROLE = "on the role that the bridge logs in with; `vault-bridge policy` prints it"
 
 
-def _custody_hint(error: HttpError) -> str:
+def _hint_for_refused_custody_token(error: HttpError) -> str:
     """Return the remedy for a refused custody token, by the phrases in Vault's error."""
     if "batch token" in error.text:
         return f"set `token_type=service` {_ON_LOGIN_ROLE}"
@@ -389,5 +392,6 @@ def _custody_hint(error: HttpError) -> str:
 
 
 # Former names, which are released.
+refused_statement = database_error_in_answer
 VAULTS_OWN_MAX = VAULT_DEFAULT_MAX_TTL
 Issued = IssuedCredential

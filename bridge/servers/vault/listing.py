@@ -30,7 +30,7 @@ def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
     """Return all names in a folder, given as an API path. Raises as ``Session.read`` does."""
     if folder not in session.paged_folders:
         try:
-            names = _names(session, folder, f"list=true&limit={NO_LIMIT}", retry)
+            names = _request_names_in_folder(session, folder, f"list=true&limit={NO_LIMIT}", retry)
         except HttpError as error:
             if not error.forbidden:
                 raise
@@ -40,11 +40,11 @@ def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
             if names:
                 return Listing(names)
 
-    page = _names(session, folder, "list=true", retry)
+    page = _request_names_in_folder(session, folder, "list=true", retry)
     names = list(page)
     requests = 1
     while page:
-        page = _page_after(session, folder, max(page), retry)
+        page = _next_page_of_names(session, folder, max(page), retry)
         names += page
         requests += 1
     return Listing(names, requests)
@@ -52,12 +52,14 @@ def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
 
 def scan_folder(session: Session, folder: str, *, retry: bool) -> list[str]:
     """Return all paths below a folder. A scan has no pages, so ``pagination_limit`` denies it."""
-    return _names(session, folder, f"scan=true&limit={NO_LIMIT}", retry)
+    return _request_names_in_folder(session, folder, f"scan=true&limit={NO_LIMIT}", retry)
 
 
-def _page_after(session: Session, folder: str, last: str, retry: bool) -> list[str]:
+def _next_page_of_names(session: Session, folder: str, last: str, retry: bool) -> list[str]:
     try:
-        names = _names(session, folder, f"list=true&after={quote(last, safe='')}", retry)
+        names = _request_names_in_folder(
+            session, folder, f"list=true&after={quote(last, safe='')}", retry
+        )
     except HttpError as error:
         if error.not_found and error.body is not None and not error.errors:
             return []  # no name follows
@@ -65,7 +67,7 @@ def _page_after(session: Session, folder: str, last: str, retry: bool) -> list[s
     return [name for name in names if name > last]  # a server without pages repeats them all
 
 
-def _names(session: Session, folder: str, query: str, retry: bool) -> list[str]:
+def _request_names_in_folder(session: Session, folder: str, query: str, retry: bool) -> list[str]:
     names = data_of(session.read(f"{quote(folder)}?{query}", patient=retry)).get("keys", [])
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise VaultUnreachable(f"Vault's list of {folder} is not understood")

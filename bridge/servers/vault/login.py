@@ -22,10 +22,14 @@ from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, Vaul
 from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault.answers import REFUSED_TOKEN
-from bridge.servers.vault.credential import Files, LoginCredential, text_of
-from bridge.servers.vault.denials import Denials
-from bridge.servers.vault.http import Api, Http, HttpError, Json
-from bridge.servers.vault.token_expiry import TokenExpiry, find_token_expiry, is_cut_short
+from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
+from bridge.servers.vault.denials import DeniedRequests
+from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
+from bridge.servers.vault.token_expiry import (
+    TokenExpiry,
+    find_token_expiry,
+    is_renewal_capped_by_max_ttl,
+)
 
 LOCKOUT_SECONDS = 960.0
 """Seconds before a refused credential is tried again while its files are unchanged.
@@ -58,7 +62,7 @@ MIN_EXPIRY_MARGIN = 2.0
 Vault reports whole seconds, so the token may expire a second early; the login takes time too.
 """
 
-_HVAC_LOGINS: dict[str, Callable[[Api, str, Json], Any]] = {
+_HVAC_LOGINS: dict[str, Callable[[HvacAdapter, str, Json], Any]] = {
     AppRole.key: lambda api, mount, body: api.approle.login(
         **body, mount_point=mount, use_token=False
     ),
@@ -153,7 +157,7 @@ class Login:
         self._last_denial: tuple[Files, float, LoginRefused] | None = None
         self.has_children = False
         self.provisional: set[str] = set()
-        self.denials = Denials()
+        self.denials = DeniedRequests()
         self._relogin_obstacle = ""
         self._lookup_forbidden = False
         self._presumed_alive_until = 0.0
@@ -250,7 +254,7 @@ class Login:
                     self._token = self._log_in()
                 return
             if token.is_ttl_unknown and now >= self._next_try:
-                self._retry_lookup(token, now)
+                self._retry_token_lookup(token, now)
         elif token.ttl and now >= token.replace_at:
             if now >= self._next_try:
                 self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
@@ -311,7 +315,7 @@ class Login:
             if self.may_lookup_self():
                 self._lookup_forbidden = False  # the policy was repaired
                 return False
-            return not self._why_no_further_login()  # only a login can tell, if one can be spared
+            return not self._why_relogin_is_unsafe()  # only a login can tell, if one can be spared
 
     def may_lookup_self(self) -> bool:
         """Return whether the token may use ``lookup-self``. Raises ``VaultUnreachable``."""
@@ -358,7 +362,7 @@ class Login:
             if not self.denials.record(request, self._clock()):
                 return False
             try:
-                self._relogin_obstacle = self._why_no_further_login()
+                self._relogin_obstacle = self._why_relogin_is_unsafe()
                 return not self._relogin_obstacle and self._replace_if_policies_differ(current)
             except LoginRefused:
                 self._relogin_obstacle = "Vault refuses the credential: put a fresh one in place"
@@ -366,7 +370,7 @@ class Login:
                 pass  # a later denial tries again
             return False
 
-    def _why_no_further_login(self) -> str:
+    def _why_relogin_is_unsafe(self) -> str:
         if self.has_children:
             return "custody tokens would expire with this one: make their token role `orphan`"
         if self._credential.read() != self._token_files:
@@ -385,12 +389,12 @@ class Login:
         return ""
 
     def _replace_if_policies_differ(self, current: _Token) -> bool:
-        files = self._usable_files()
+        files = self._read_usable_credential_files()
         fresh = self._request_token(files, self._clock())
         if files == self._token_files and fresh.policies == current.policies:
             self._revoke(fresh.text)
             return False
-        self._token = self._adopt(fresh, files)
+        self._token = self._start_using_token(fresh, files)
         return True
 
     @property
@@ -479,8 +483,8 @@ class Login:
         if not files:
             raise self._credential.unreadable_file_error()
         with self._lock:
-            self._respect_lockout(files)
-            return self._request_auth(files)
+            self._raise_if_login_must_wait(files)
+            return self._log_in_and_get_auth_block(files)
 
     another = log_in_for_extra_token  # released name
 
@@ -511,10 +515,10 @@ class Login:
                 sent=now,
                 ttl=granted,
                 renewable=not at_max_ttl,
-                is_cut_short=is_cut_short(answer),
+                is_cut_short=is_renewal_capped_by_max_ttl(answer),
             )
 
-    def _retry_lookup(self, token: _Token, now: float) -> None:
+    def _retry_token_lookup(self, token: _Token, now: float) -> None:
         self._next_try = now + min(max(1.0, now - token.sent), LOCKOUT_SECONDS)
         with suppress(VaultUnreachable):
             looked_up = self._look_up_token(token.text, now)
@@ -522,22 +526,22 @@ class Login:
                 self._token, self._next_try = looked_up, 0.0
 
     def _log_in(self) -> _Token:
-        files = self._usable_files()
+        files = self._read_usable_credential_files()
         sent = self._clock()
         if self._auth.logs_in:
             token = self._request_token(files, sent)
         else:
-            token = self._look_up_token(text_of(files[0]), sent)
-        return self._adopt(token, files)
+            token = self._look_up_token(decode_and_strip(files[0]), sent)
+        return self._start_using_token(token, files)
 
-    def _usable_files(self) -> Files:
+    def _read_usable_credential_files(self) -> Files:
         files = self._credential.read()
         if not files:
             raise self._credential.unreadable_file_error()
-        self._respect_lockout(files)
+        self._raise_if_login_must_wait(files)
         return files
 
-    def _adopt(self, token: _Token, files: Files) -> _Token:
+    def _start_using_token(self, token: _Token, files: Files) -> _Token:
         self._token_files, self._refused_files, self._refusal_times = files, None, ()
         self._next_try = token.sent + 1.0 if token.is_ttl_unknown else 0.0
         self._relogin_obstacle = ""
@@ -579,7 +583,7 @@ class Login:
             return _Token(text=text, sent=sent, is_ttl_unknown=True)
 
     def _request_token(self, files: Files, sent: float) -> _Token:
-        answer = self._request_auth(files)
+        answer = self._log_in_and_get_auth_block(files)
         try:
             ttl = float(answer.get("lease_duration") or 0)
             role = str((answer.get("metadata") or {}).get("role_name", ""))
@@ -597,7 +601,7 @@ class Login:
         except (KeyError, TypeError, ValueError, AttributeError):
             raise VaultUnreachable("Vault's answer to the login is not understood") from None
 
-    def _request_auth(self, files: Files) -> Json:
+    def _log_in_and_get_auth_block(self, files: Files) -> Json:
         """Send the login request and return the answer's ``auth``. Raises ``VaultError``."""
         try:
             body = self._credential.login_body(files)
@@ -606,7 +610,7 @@ class Login:
         try:
             answer = self._send_login(body)["auth"]
         except HttpError as error:
-            raise self._refusal(files, error) from None
+            raise self._error_for_failed_login(files, error) from None
         except (KeyError, TypeError):
             answer = None
         if not isinstance(answer, dict):
@@ -621,7 +625,7 @@ class Login:
             return hvac_login(self._http.api(), self._auth.mount, body)
         return self._http.post(login_path(self._auth), "", body)
 
-    def _refusal(self, files: Files, error: HttpError) -> VaultError:
+    def _error_for_failed_login(self, files: Files, error: HttpError) -> VaultError:
         auth_path = f"auth/{self._auth.mount}"
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
             hint = "is anything mounted there?" if error.not_found else ""
@@ -642,7 +646,7 @@ class Login:
         self._last_denial = files, self._clock() + LOGIN_RETRY_SECONDS, error
         return error
 
-    def _respect_lockout(self, files: Files) -> None:
+    def _raise_if_login_must_wait(self, files: Files) -> None:
         now = self._clock()
         if self._last_denial:
             denied_files, until, error = self._last_denial

@@ -13,7 +13,7 @@ from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, error_for_response
-from bridge.servers.vault.user_locations import user_location_of
+from bridge.servers.vault.user_locations import where_role_keeps_database_users
 
 VAULT_DEFAULT_MAX_TTL = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
@@ -51,7 +51,7 @@ class Roles:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
         self.require_own_namespace(role, retry=patient)
         mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=patient)
-        return _capped_by(mount, role, data)
+        return _role_ttls_capped_by_mount(mount, role, data)
 
     def require_own_namespace(self, role: Source, *, retry: bool) -> None:
         """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
@@ -76,7 +76,9 @@ class Roles:
     ) -> RoleDocument:
         """Return the TTLs in a role's definition, capped by those of its mount."""
         mount, folder, name = api_path.rsplit("/", 2)
-        return _capped_by(self.effective_ttls(mount, f"{folder}/{name}", retry=patient), role, data)
+        return _role_ttls_capped_by_mount(
+            self.effective_ttls(mount, f"{folder}/{name}", retry=patient), role, data
+        )
 
     capped = capped_ttls  # released name
 
@@ -85,7 +87,7 @@ class Roles:
         try:
             return data_of(self._session.read(quote(api_path), patient=patient))
         except HttpError as error:
-            if error.status == HTTPStatus.METHOD_NOT_ALLOWED or _is_unrouted(error):
+            if error.status == HTTPStatus.METHOD_NOT_ALLOWED or _is_unknown_api_path(error):
                 return None
             absent = VaultRefused(Reason.ROLE_MISSING, f"there is no role at {api_path}")
             raise error_for_response(error, role, api_path, "read", absent=absent) from None
@@ -99,7 +101,7 @@ class Roles:
         try:
             answer = self._session.read(f"{quote(api_path)}?help=1", patient=patient)
         except HttpError as error:
-            if not _is_unrouted(error):
+            if not _is_unknown_api_path(error):
                 raise error_for_response(error, role, api_path, "read") from None
             message = f"no engine in Vault serves {role}"
             hint = "correct `path`; `vault secrets list` and `vault path-help MOUNT` help"
@@ -128,7 +130,7 @@ class Roles:
         if due <= now:
             with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
                 answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", patient=retry)
-                ttls = _ttls_of(data_of(answer))
+                ttls = _ttls_from_mount_tuning(data_of(answer))
             self._tunings[mount, own] = now + _SERVER_TTL_CACHE_SECONDS, ttls
         return ttls
 
@@ -140,17 +142,17 @@ class Roles:
         """
         with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
             answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
-            self._mounts[path] = _ttls_of(data_of(answer)["config"])
+            self._mounts[path] = _ttls_from_mount_tuning(data_of(answer)["config"])
         return self._mounts.get(path, RoleDocument(0.0, 0.0))
 
     mount = mount_ttls  # released name
 
 
-def _ttls_of(tuning: Json) -> RoleDocument:
+def _ttls_from_mount_tuning(tuning: Json) -> RoleDocument:
     return RoleDocument(float(tuning["default_lease_ttl"]), float(tuning["max_lease_ttl"]))
 
 
-def _capped_by(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
+def _role_ttls_capped_by_mount(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
     try:
         default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
     except (KeyError, TypeError, ValueError):
@@ -158,10 +160,10 @@ def _capped_by(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
         raise VaultUnreachable(message) from None
     max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
     default_ttl = min(default_ttl or mount.default_ttl or VAULT_DEFAULT_MAX_TTL, max_ttl)
-    location = user_location_of(data)
+    location = where_role_keeps_database_users(data)
     return RoleDocument(default_ttl, max_ttl, user_place=location.write() if location else "")
 
 
-def _is_unrouted(error: HttpError) -> bool:
+def _is_unknown_api_path(error: HttpError) -> bool:
     markers = ("unsupported path", "no handler for route")
     return error.not_found and any(marker in error.text for marker in markers)

@@ -15,7 +15,7 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Folder
 from bridge.model.versions.source import Source
-from bridge.servers.vault.http import Api, Http, HttpError, Json
+from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
 from bridge.servers.vault.login import Login
 
 READ_TRIES = 3
@@ -43,9 +43,9 @@ class Session:
         self.http = http
         self.namespace = namespace
         self.login = login
-        self.reads = Api(partial(self._send, retry=True))
-        self.reads_without_retry = Api(self._send)
-        self.writes = Api(partial(self._send, write=True))
+        self.reads = HvacAdapter(partial(self._send, retry=True))
+        self.reads_without_retry = HvacAdapter(self._send)
+        self.writes = HvacAdapter(partial(self._send, write=True))
         self.paged_folders: set[str] = set()
 
     def read(self, api_path: str, *, patient: bool = True) -> Any:
@@ -75,7 +75,7 @@ class Session:
         call = partial(self._request, method, api_path, body, **options)
         request = f"{method} {api_path}"
         if not retry:
-            return self._with_token(call, request)
+            return self._call_with_token(call, request)
         retrying = Retrying(
             retry=retry_if_exception(_is_retryable),
             stop=_should_give_up,
@@ -83,7 +83,7 @@ class Session:
             sleep=self.http.cancellation.sleep,
             reraise=True,
         )
-        return retrying(self._with_token, call, request)
+        return retrying(self._call_with_token, call, request)
 
     def _request(
         self, method: str, api_path: str, body: Json | None, *, token: str, **options: Any
@@ -119,30 +119,30 @@ class Session:
 
     aside = run_cancellable  # released name
 
-    def _with_token(self, call: Callable[..., Any], request: str) -> Any:
+    def _call_with_token(self, call: Callable[..., Any], request: str) -> Any:
         try:
-            return self._replacing_a_dead_token(call, request)
+            return self._call_with_relogin_if_token_dead(call, request)
         except HttpError as error:
             error.token_refused = error.forbidden and self.login.is_refused_everywhere
             raise
 
-    def _replacing_a_dead_token(self, call: Callable[..., Any], request: str) -> Any:
+    def _call_with_relogin_if_token_dead(self, call: Callable[..., Any], request: str) -> Any:
         token = self.token()
         try:
             return call(token=token)
         except HttpError as error:
-            if not (error.forbidden and self._is_dead(token, request)):
+            if not (error.forbidden and self._is_token_dead(token, request)):
                 raise
         self.login.forget(token)
         token = self.token()
         try:
             return call(token=token)
         except HttpError as error:
-            if error.forbidden and self._is_dead(token, request):
+            if error.forbidden and self._is_token_dead(token, request):
                 self.login.record_lookup_forbidden()
             raise
 
-    def _is_dead(self, token: str, request: str) -> bool:
+    def _is_token_dead(self, token: str, request: str) -> bool:
         return self.run_cancellable(lambda: self.login.is_dead(token, request))
 
 
@@ -257,18 +257,20 @@ def _is_retryable(error: BaseException) -> bool:
     return isinstance(error, VaultUnreachable) and not error.hung
 
 
-def _retry_after(state: RetryCallState) -> float:
+def _retry_after_header_seconds(state: RetryCallState) -> float:
     """Return the seconds in the last answer's ``Retry-After``; 0 without one."""
     error = state.outcome.exception() if state.outcome else None
     return error.retry_after if isinstance(error, VaultUnreachable) else 0.0
 
 
 def _retry_delay(state: RetryCallState) -> float:
-    return max(_retry_after(state), _backoff(state))
+    return max(_retry_after_header_seconds(state), _backoff(state))
 
 
 def _should_give_up(state: RetryCallState) -> bool:
-    return _retry_after(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(state)
+    return _retry_after_header_seconds(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(
+        state
+    )
 
 
 # Former names, which are released.

@@ -55,7 +55,7 @@ class StaticRoleClient:
         try:
             scheduled = self._next_scheduled_rotation(source, role, data, retry=patient)
             return StaticRole(
-                _last_rotation(data), float(data.get("rotation_period") or 0), scheduled
+                _last_rotation_time(data), float(data.get("rotation_period") or 0), scheduled
             )
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
@@ -89,7 +89,7 @@ class StaticRoleClient:
         try:
             return data_of(self._session.read(quote(api_path), patient=retry))
         except HttpError as error:
-            raise _refusal(error, source, role, api_path) from None
+            raise _error_for_static_role_request(error, source, role, api_path) from None
 
     def rotate(self, source: RoleSet, role: str) -> None:
         """Give a role a new password; the former one is refused at once.
@@ -101,13 +101,13 @@ class StaticRoleClient:
         try:
             self._session.write(quote(api_path), {})
         except HttpError as error:
-            raise _refusal(error, source, role, api_path, "update") from None
+            raise _error_for_static_role_request(error, source, role, api_path, "update") from None
 
     def password(self, source: RoleSet, role: str) -> Password:
         """Read a role's current password."""
         data = self._read(source, "static-creds", role)
         try:
-            rotated = _last_rotation(data)
+            rotated = _last_rotation_time(data)
             if rotated != NEVER_ROTATED:
                 return Password({key: data[key] for key in ("username", "password")}, rotated)
         except (KeyError, TypeError, ValueError):
@@ -115,7 +115,7 @@ class StaticRoleClient:
         raise VaultRefused(Reason.VAULT_REFUSED, source.never_rotated(role))
 
 
-def _last_rotation(data: Json) -> str:
+def _last_rotation_time(data: Json) -> str:
     """Return when a role was rotated. Raises ``ValueError`` if the answer describes no role."""
     rotated = str(data.get("last_vault_rotation") or (NEVER_ROTATED if "username" in data else ""))
     parse_nanoseconds(rotated)
@@ -126,7 +126,7 @@ _UNKNOWN_ROLE = re.compile("no static role|unknown role")
 """Phrases of the 400 with which Vault answers for a missing static role."""
 
 
-def _refusal(
+def _error_for_static_role_request(
     error: HttpError, source: RoleSet, role: str, api_path: str, capability: str = "read"
 ) -> VaultError:
     message = f"there is no static role {role} in {source.mount}/"

@@ -8,7 +8,7 @@ from math import inf
 
 from bridge.errors import PARSE_ERRORS, NotVault
 from bridge.model.text.times import parse_nanoseconds
-from bridge.servers.vault.http import Api, HttpError, Json
+from bridge.servers.vault.http import HttpError, HvacAdapter, Json
 
 _PROBE_INCREMENT = 10 * 365 * 86400
 """Seconds by which a token is renewed to find its maximum TTL."""
@@ -34,7 +34,7 @@ class TokenExpiry:
     like_an_agents: bool
 
 
-def find_token_expiry(api: Api) -> TokenExpiry | None:
+def find_token_expiry(api: HvacAdapter) -> TokenExpiry | None:
     """Return the end of the token of ``api``; None if it has none, or Vault does not say.
 
     The ``token_explicit_max_ttl`` of a periodic token role shows only in the token's last period.
@@ -44,7 +44,7 @@ def find_token_expiry(api: Api) -> TokenExpiry | None:
     """
     try:
         token = api.tokens.lookup_self()["data"]
-        at = _latest_expiry(api, token)
+        at = _find_maximum_expiry(api, token)
         is_short_lived = at - token["creation_time"] < _MAX_AGENT_TOKEN_TTL
         # A person's login has the name or `callback` at the end of its path.
         is_machines = str(token.get("path")).endswith("/login")
@@ -53,12 +53,12 @@ def find_token_expiry(api: Api) -> TokenExpiry | None:
     return None if at == inf else TokenExpiry(at, is_short_lived and is_machines)
 
 
-def is_cut_short(renewal: Json) -> bool:
+def is_renewal_capped_by_max_ttl(renewal: Json) -> bool:
     """Return whether Vault's answer to a renewal says that the token has reached a maximum TTL."""
     return any(_CAPPED in warning for warning in renewal.get("warnings") or ())
 
 
-def _latest_expiry(api: Api, token: Json) -> float:
+def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
     if not token.get("expire_time"):
         return inf
     if not token.get("renewable"):
@@ -69,7 +69,7 @@ def _latest_expiry(api: Api, token: Json) -> float:
     except HttpError:
         return _expiry(token)  # nobody can renew it
     try:
-        if is_cut_short(answer):
+        if is_renewal_capped_by_max_ttl(answer):
             return _expiry(api.tokens.lookup_self()["data"])
     finally:
         # Give it the TTL of an ordinary renewal again, but no less than it had.

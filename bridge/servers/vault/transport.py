@@ -19,9 +19,9 @@ from bridge.servers.tls import (
     TlsProblem,
     cause_chain,
     client_context,
+    tls_failure_reason,
     tls_hint,
     tls_problem,
-    tls_reason,
 )
 
 _UNIX = "unix://"
@@ -54,7 +54,7 @@ def open_session(settings: VaultSettings) -> requests.Session:
 def connection_error(error: Exception, settings: VaultSettings, *, write: bool) -> VaultUnreachable:
     """Return the error for a request that got no answer."""
     hung = any(isinstance(cause, TimeoutError) for cause in cause_chain(error))
-    problem, hint = _diagnose(error, settings)
+    problem, hint = _failure_cause_and_hint(error, settings)
     if write and isinstance(error, requests.exceptions.ReadTimeout):
         hint = "it may still be carried out; for a slow database, raise `vault.write_timeout`"
     elif isinstance(error, requests.exceptions.ProxyError):
@@ -63,9 +63,9 @@ def connection_error(error: Exception, settings: VaultSettings, *, write: bool) 
     return VaultUnreachable(message, hint=hint, everywhere=True, hung=hung)
 
 
-def _diagnose(error: Exception, settings: VaultSettings) -> tuple[str, str]:
+def _failure_cause_and_hint(error: Exception, settings: VaultSettings) -> tuple[str, str]:
     """Return cause and remedy, never the error's own text, which quotes URLs."""
-    if reason := tls_reason(error):
+    if reason := tls_failure_reason(error):
         hint = tls_hint(reason, "vault")
         kind = tls_problem(reason)
         if kind == TlsProblem.WRONG_NAME:

@@ -11,15 +11,15 @@ from bridge.model.stored.user_location import UserLocation
 _MONGODB_DEFAULT = "admin"
 
 
-def user_location_of(role: Mapping[str, Any]) -> UserLocation | None:
+def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | None:
     """Return the place of a role's users; None for a role of another engine."""
     connection = role.get("db_name")
     if not isinstance(connection, str):
         return None
-    creation = _first_as_json(role.get("creation_statements"))
-    if not _is_of_mongodb(creation):
+    creation = _parse_first_statement_as_json(role.get("creation_statements"))
+    if not _is_mongodb_creation_statement(creation):
         return UserLocation(connection)
-    revocation = _first_as_json(role.get("revocation_statements"))
+    revocation = _parse_first_statement_as_json(role.get("revocation_statements"))
     return UserLocation(
         connection,
         created_in=str(creation.get("db") or _MONGODB_DEFAULT),
@@ -27,12 +27,12 @@ def user_location_of(role: Mapping[str, Any]) -> UserLocation | None:
     )
 
 
-def _is_of_mongodb(creation: Mapping[str, Any]) -> bool:
+def _is_mongodb_creation_statement(creation: Mapping[str, Any]) -> bool:
     # Atlas and Couchbase have `roles` too. They never name a `db`, so both places are equal.
     return "roles" in creation
 
 
-def _first_as_json(statements: Any) -> dict[str, Any]:
+def _parse_first_statement_as_json(statements: Any) -> dict[str, Any]:
     """Return the first statement as an object, if it is one. Go ignores the case of its keys."""
     try:
         return {key.lower(): value for key, value in json.loads(statements[0]).items()}

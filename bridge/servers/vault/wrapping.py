@@ -19,7 +19,7 @@ def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         LoginRefused: The token is invalid, wraps something else, or cannot pass the proxy.
         VaultUnreachable: Vault gives no usable answer.
     """
-    path = _creation_path(http, token, file)
+    path = _wrapping_token_creation_path(http, token, file)
     if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
         raise LoginRefused(
             f"{file} wraps something else than a secret id of auth/{mount}",
@@ -35,7 +35,7 @@ def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         raise VaultUnreachable("the unwrapped answer is not understood") from None
 
 
-def _creation_path(http: Http, token: str, file: str) -> str:
+def _wrapping_token_creation_path(http: Http, token: str, file: str) -> str:
     """Look up the API path whose answer a token wraps, without using the token up."""
     try:  # hvac has no method for it
         return str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])

@@ -73,18 +73,24 @@ class ScriptOptions:
     kv_mount: str = "secret"
 
     def __post_init__(self) -> None:
-        _require("--database", self.database, _NAME, _NAME_RULE)
-        _require("--name", self.name, _NAME, _NAME_RULE)
-        _require("--user", self.user, _USER, _NAME_RULE)
-        _require("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
-        _require("the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`")
+        _require_option_matches("--database", self.database, _NAME, _NAME_RULE)
+        _require_option_matches("--name", self.name, _NAME, _NAME_RULE)
+        _require_option_matches("--user", self.user, _USER, _NAME_RULE)
+        _require_option_matches("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
+        _require_option_matches(
+            "the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`"
+        )
         if self.kind == "mongodb":
             rule = "write HOST or HOST:PORT, with commas between the members of a replica set"
-            _require("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)
+            _require_option_matches("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)
         else:
-            _require("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
-        _require("--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`")
-        _require("--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII")
+            _require_option_matches("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
+        _require_option_matches(
+            "--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`"
+        )
+        _require_option_matches(
+            "--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII"
+        )
         if any(port > _HIGHEST_PORT for _, port in self.endpoints):
             raise BadOption("--address has no valid port", hint=f"use 1 to {_HIGHEST_PORT}")
         if self.ca and self.tls != "verify-full":
@@ -126,7 +132,7 @@ class ScriptOptions:
         return self.endpoints[0][0]
 
 
-def _require(option: str, value: str | None, pattern: str, rule: str) -> None:
+def _require_option_matches(option: str, value: str | None, pattern: str, rule: str) -> None:
     if value is not None and not re.fullmatch(pattern, value, re.ASCII):
         # The value is not repeated, since an address or a client's command may hold a password.
         raise BadOption(f"the value of {option} cannot be passed safely", hint=rule)

@@ -15,19 +15,21 @@ _PLACEHOLDER = re.compile(r"@([a-z_]+)@")
 
 def database_script(action: Literal["setup", "leave"], options: ScriptOptions) -> str:
     """Return the shell script, for an administrator to review and run."""
-    values = _values(options)
-    template = _with_includes(f"{action}.sh", options.server.folders)
+    values = _template_variables(options)
+    template = _read_template_with_includes(f"{action}.sh", options.server.folders)
     return _PLACEHOLDER.sub(lambda match: values[match[1]], template)
 
 
-def _with_includes(name: str, folders: tuple[str, ...]) -> str:
+def _read_template_with_includes(name: str, folders: tuple[str, ...]) -> str:
     root = resources.files("bridge.setup.database_scripts")
     candidates = [root / folder / name for folder in folders]
     file = next((file for file in candidates if file.is_file()), root / name)
-    return _INCLUDE.sub(lambda match: _with_includes(match[1], folders), file.read_text("utf-8"))
+    return _INCLUDE.sub(
+        lambda match: _read_template_with_includes(match[1], folders), file.read_text("utf-8")
+    )
 
 
-def _values(options: ScriptOptions) -> dict[str, str]:
+def _template_variables(options: ScriptOptions) -> dict[str, str]:
     name = options.name
     return {
         "kind": options.kind,

@@ -20,16 +20,23 @@ from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
     TERMINATE_CONNECTIONS_SQL,
     check_username_and_password,
-    closes_connections,
     rounded_up_duration,
     sql_of,
+    statements_close_connections,
 )
 from bridge.sources.database.source import DatabaseRole
-from bridge.sources.database.statements import check_definers, check_user_location
+from bridge.sources.database.statements import (
+    check_mongodb_revocation_database,
+    check_mysql_role_keeps_definers,
+)
 from bridge.sources.kind import config_keys_of
-from bridge.sources.lease_limits import custody_limits, engine_limit, tune_rule
+from bridge.sources.lease_limits import (
+    custody_token_ttl_limits,
+    max_ttl_of_role_mount,
+    policy_rule_to_read_mount_ttls,
+)
 from bridge.sources.leasing import LeasingKind
-from bridge.sources.validation import ValidationErrors, credential_key_errors
+from bridge.sources.validation import ValidationErrors, credential_content_config_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -59,7 +66,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a login that cannot create custody tokens."""
-        yield from credential_key_errors(name, secret)
+        yield from credential_content_config_errors(name, secret)
         yield from super().mistakes(name, secret, document)
 
     def look(self, vault: Vault, source: DatabaseRole, *, patient: bool) -> Document:
@@ -70,7 +77,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         """Return the rules for the bridge's own token, which creates no credential itself."""
         api_path = f"{source.mount}/roles/{source.role}"
         role_rule = Rule(api_path, ("read",), "read the role's TTLs")
-        return (role_rule, tune_rule(source))
+        return (role_rule, policy_rule_to_read_mount_ttls(source))
 
     def check(
         self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float
@@ -82,7 +89,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         yield from check_username_and_password(source, desired)
         try:
             definition = vault.leases.roles.definition(source)
-            limits = [engine_limit(vault, source), *custody_limits(vault)]
+            limits = [max_ttl_of_role_mount(vault, source), *custody_token_ttl_limits(vault)]
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
@@ -96,7 +103,9 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
                 message = f"leases may be shorter, since the bridge may not read {limit.setting}"
                 if limit is limits[0]:
                     yield Finding(
-                        Level.WARNING, where, message + missing_rules_suffix(tune_rule(source))
+                        Level.WARNING,
+                        where,
+                        message + missing_rules_suffix(policy_rule_to_read_mount_ttls(source)),
                     )
                 else:  # the policies of earlier releases lack the rule for tokens
                     yield Finding(Level.NOTE, where, f"{message}: write the policy again")
@@ -108,7 +117,9 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
                     " says"
                 )
         yield from check_role(source, role, desired, cap)
-        yield from check_user_location(source, UserLocation.read(seen.user_place), where)
+        yield from check_mongodb_revocation_database(
+            source, UserLocation.read(seen.user_place), where
+        )
         yield from check_revocation(source, definition, where)
 
 
@@ -130,7 +141,7 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
     creation = sql_of(role.get("creation_statements"))
     revocation = sql_of(role.get("revocation_statements")).strip()
     if _MYSQL.search(creation):
-        yield from check_definers(source, creation, revocation, where)
+        yield from check_mysql_role_keeps_definers(source, creation, revocation, where)
     # A role's statements replace Vault's default ones, and a MySQL user never expires by itself.
     if _MYSQL.search(creation) and revocation and not _DISABLES_USER.search(revocation):
         message = (
@@ -139,7 +150,7 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
         )
         yield Finding(Level.WARNING, where, message)
 
-    if closes_connections(role.get("revocation_statements")):
+    if statements_close_connections(role.get("revocation_statements")):
         return
     if "{{" not in creation and _ACL_RULE.search(creation):
         return  # Redis and Valkey close the connections of a deleted user
@@ -174,7 +185,7 @@ def check_role(
     """
     timeout = desired.rollout.timeout
     for secret in desired.secrets:
-        if _has_pipeline_lease(secret, source):
+        if _holds_lease_written_by_pipeline(secret, source):
             where = f"secrets.{secret.name}.kv.lease"
         elif secret.source == source:
             where = f"secrets.{secret.name}"
@@ -186,12 +197,12 @@ def check_role(
             continue
         lease, most = rounded_up_duration(role.default_ttl), rounded_up_duration(role.max_ttl)
         message = f"{source} gives leases of {lease}, renewable up to {most}"
-        if _has_pipeline_lease(secret, source):
+        if _holds_lease_written_by_pipeline(secret, source):
             message += ": the pipeline must write a new version before that"
         yield Finding(Level.OK, where, message + cap)
 
 
-def _has_pipeline_lease(secret: DesiredSecret, source: Source) -> bool:
+def _holds_lease_written_by_pipeline(secret: DesiredSecret, source: Source) -> bool:
     """Return whether a pipeline writes credentials of this role to the secret's KV path."""
     lease = secret.content.lease
     return lease is not None and lease.role == source
@@ -211,7 +222,7 @@ def _ttl_error(
             f"({rounded_up_duration(MIN_OUTAGE_TOLERANCE)}): set"
             f" the role's `default_ttl` to {rounded_up_duration(min_ttl)} or more"
         )
-    if _has_pipeline_lease(secret, source):
+    if _holds_lease_written_by_pipeline(secret, source):
         return None  # the bridge does not know when a pipeline replaces its credential
     remaining = secret.lease.rotate_before * role.max_ttl
     if remaining < 2 * timeout:

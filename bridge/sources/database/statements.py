@@ -16,7 +16,7 @@ _DEFINES = re.compile(
 _DROPS = re.compile(r"\bDROP\s+USER\b", re.IGNORECASE)
 
 
-def check_user_location(
+def check_mongodb_revocation_database(
     source: Source, location: UserLocation | None, where: str
 ) -> Iterator[Finding]:
     """Report a role of MongoDB whose revocation looks for its users in the wrong database."""
@@ -31,7 +31,9 @@ def check_user_location(
         yield Finding(Level.WARNING, where, message)
 
 
-def check_definers(source: Source, creation: str, revocation: str, where: str) -> Iterator[Finding]:
+def check_mysql_role_keeps_definers(
+    source: Source, creation: str, revocation: str, where: str
+) -> Iterator[Finding]:
     """Report a role of MariaDB or MySQL that drops users on whom objects may depend."""
     drops_user = not revocation or _DROPS.search(revocation)  # so does Vault's default
     if not drops_user or "definer" in revocation.lower():

@@ -18,9 +18,9 @@ from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.expiry import scheduled_deletion
-from bridge.sources.kv.metadata import read_document as read_document  # noqa: PLC0414 - released
+from bridge.sources.kv.metadata import parse_kv_metadata as parse_kv_metadata  # noqa: PLC0414 - released
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import ValidationErrors, as_mapping, template_key_errors
+from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -82,7 +82,7 @@ class Kv(Kind[KvPath, KvSection]):
         content_format, kv = secret.get("format", "raw"), secret["kv"]
         field = as_mapping(kv).get("field")
         if "template" in secret:
-            yield from template_key_errors(name, secret)
+            yield from template_config_errors(name, secret)
             if field is not None:
                 yield ("secrets", name, "kv", "field"), "`template` has all fields: leave this out"
         elif content_format in ("json", "dotenv"):
@@ -109,7 +109,7 @@ class Kv(Kind[KvPath, KvSection]):
 
     def look(self, vault: Vault, source: KvPath, *, patient: bool) -> Document:
         """Return the path's versions, from its metadata: no value is read."""
-        return read_document(vault.kv.metadata(source, patient=patient))
+        return parse_kv_metadata(vault.kv.metadata(source, patient=patient))
 
     def folder(self, source: KvPath) -> Folder:
         """Return the folder of the path; OpenBao can list the metadata of the whole folder."""
@@ -118,7 +118,7 @@ class Kv(Kind[KvPath, KvSection]):
     def look_together(self, vault: Vault, unit: ReadUnit, *, patient: bool) -> BatchResult:
         """Return the versions of several paths of one folder."""
         names = {source.place.rpartition("/")[2]: source for source in unit}
-        documents = vault.folders.documents(unit, tuple(names), read_document, patient=patient)
+        documents = vault.folders.documents(unit, tuple(names), parse_kv_metadata, patient=patient)
         if isinstance(documents, UnbatchedReason):
             return documents
         return {names[name]: document for name, document in documents.items()}
@@ -192,10 +192,12 @@ class Kv(Kind[KvPath, KvSection]):
             reason, message = current
             yield Finding(Level.ERROR, where, f"{reason}: {message}", Exit.HELD)
         _, read = self.rules(source)
-        yield from check_read(vault, source, read, where)
+        yield from check_permission_to_read_values(vault, source, read, where)
 
 
-def check_read(vault: Vault, source: Source, rule: Rule, where: str) -> Iterator[Finding]:
+def check_permission_to_read_values(
+    vault: Vault, source: Source, rule: Rule, where: str
+) -> Iterator[Finding]:
     """Report if the bridge's token sees a source's versions but may not read their values.
 
     Args:
@@ -268,15 +270,17 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
                 paths = [path for path in seen.paths if tree.includes(path)]
                 yield from _check_tree(vault, tree, f"trees.{number}", paths, seen)
                 if paths:
-                    yield from _check_deletion(
+                    yield from _check_delete_version_after(
                         vault, source.below(paths[0]), f"trees.{number}", now
                     )
 
 
-def _check_deletion(vault: Vault, sample: Source, where: str, now: float) -> Iterator[Finding]:
+def _check_delete_version_after(
+    vault: Vault, sample: Source, where: str, now: float
+) -> Iterator[Finding]:
     """Report ``delete_version_after`` for a tree. One path shows the setting of its mount."""
     try:
-        document = read_document(vault.kv.metadata(sample))
+        document = parse_kv_metadata(vault.kv.metadata(sample))
     except (VaultError, *PARSE_ERRORS):
         return  # other checks report an outage and missing rights
     if warning := scheduled_deletion(sample, document, now):
@@ -309,4 +313,9 @@ def _check_tree(
         first = tree.place.below(paths[0])
         assert isinstance(first, KvPath)  # noqa: S101 - narrows the type
         _, read = Kv().rules(first)
-        yield from check_read(vault, first, read, where)
+        yield from check_permission_to_read_values(vault, first, read, where)
+
+
+# Former names, which are released.
+read_document = parse_kv_metadata
+check_read = check_permission_to_read_values

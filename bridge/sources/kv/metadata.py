@@ -13,7 +13,7 @@ from bridge.model.versions.labels import PREFIX
 _NANO = 1_000_000_000
 
 
-def read_document(raw: Mapping[str, Any]) -> KvDocument:
+def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     """Parse Vault's metadata document; unknown fields are ignored.
 
     Raises:
@@ -35,10 +35,12 @@ def read_document(raw: Mapping[str, Any]) -> KvDocument:
     }
     for created in (raw["created_time"], *(version.created for version in versions.values())):
         parse_nanoseconds(created)
-    return KvDocument(intern(raw["created_time"]), int(current), versions, _annotations(custom))
+    return KvDocument(
+        intern(raw["created_time"]), int(current), versions, _bridge_custom_metadata(custom)
+    )
 
 
-def _annotations(custom: object) -> tuple[tuple[str, str], ...]:
+def _bridge_custom_metadata(custom: object) -> tuple[tuple[str, str], ...]:
     pairs = custom.items() if isinstance(custom, Mapping) else ()
     return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
 

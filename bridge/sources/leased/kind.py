@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
-from bridge.decide.credentials.split import split_credential_holds
+from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
 from bridge.errors import Exit, LeaseNotRevoked, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Duration, VaultPath
@@ -20,16 +20,16 @@ from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import check_role
-from bridge.sources.database.statements import check_user_location
+from bridge.sources.database.statements import check_mongodb_revocation_database
 from bridge.sources.kind import NewCredential, config_keys_of
-from bridge.sources.lease_limits import tune_rule
+from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
 from bridge.sources.leased.source import LeasedPath, digest_of
 from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import (
     ValidationErrors,
     as_mapping,
-    credential_key_errors,
-    precheck_key_errors,
+    credential_content_config_errors,
+    misplaced_precheck_errors,
 )
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ def _validate_engine_path(path: str) -> str:
     return path
 
 
-def _upper(value: object) -> object:
+def _uppercase_if_string(value: object) -> object:
     return value.upper() if isinstance(value, str) else value
 
 
@@ -58,7 +58,7 @@ class LeasedSection(Model):
 
     path: Annotated[VaultPath, AfterValidator(_validate_engine_path)]
     """The API path with its mount, as for `vault read`: `rabbitmq/creds/shop`."""
-    method: Annotated[Literal["GET", "POST", "PUT"], BeforeValidator(_upper)] = "GET"
+    method: Annotated[Literal["GET", "POST", "PUT"], BeforeValidator(_uppercase_if_string)] = "GET"
     """`GET` as `vault read`; `POST` or `PUT` as `vault write`."""
     data: dict[Text, Any] = Field(default={})
     """Parameters of the request. Put no secret here."""
@@ -66,7 +66,7 @@ class LeasedSection(Model):
     """How long a new credential needs before it works; no service gets it earlier."""
 
 
-class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
+class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
     """A leased source of which only the request is known, and not the fields of the answer."""
 
     describes: ClassVar[str] = "A path of any secrets engine that issues leased credentials."
@@ -90,11 +90,11 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys and the login, and for parameters unfit for a GET."""
-        yield from credential_key_errors(name, secret, fields=())
-        yield from precheck_key_errors(name, secret)
+        yield from credential_content_config_errors(name, secret, fields=())
+        yield from misplaced_precheck_errors(name, secret)
         yield from super().mistakes(name, secret, document)
         section = as_mapping(secret.get(self.key))
-        if _upper(section.get("method", "GET")) == "GET":
+        if _uppercase_if_string(section.get("method", "GET")) == "GET":
             message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
             for key, value in as_mapping(section.get("data")).items():
                 if not isinstance(value, str | int | float):
@@ -137,7 +137,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         """Return the rules for the bridge's own token. Without Vault the engine is not known."""
         why = "see the role, which engines keep below roles/ or role/"
         rules = tuple(Rule(api_path, ("read",), why) for api_path in source.role_paths)
-        return (*rules, tune_rule(source)) if rules else ()
+        return (*rules, policy_rule_to_read_mount_ttls(source)) if rules else ()
 
     def check(
         self, vault: Vault, source: LeasedPath, seen: Document, desired: Desired, now: float
@@ -145,7 +145,7 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
         del now
         where = config_keys_of(source, desired)
-        yield from list(check_username_and_password(source, desired)) or _check_split(
+        yield from list(check_username_and_password(source, desired)) or _check_split_credentials(
             source, desired
         )
         try:
@@ -163,15 +163,21 @@ class AnyEngine(LeasingKind[LeasedPath, LeasedSection]):
         unknown = "whether it accepts the request and has the fields that are used"
         if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
             yield from check_role(source, seen, desired)
-            yield from check_user_location(source, UserLocation.read(seen.user_place), where)
+            yield from check_mongodb_revocation_database(
+                source, UserLocation.read(seen.user_place), where
+            )
         else:
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"
         yield Finding(Level.NOTE, where, message)
 
 
-def _check_split(source: LeasedPath, desired: Desired) -> Iterator[Finding]:
+def _check_split_credentials(source: LeasedPath, desired: Desired) -> Iterator[Finding]:
     names = {secret.name for secret in desired.secrets if secret.source == source}
-    for hold in split_credential_holds(desired):
+    for hold in holds_for_fields_split_across_secrets(desired):
         if hold.secret in names:
             yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)
+
+
+# Former names, which are released.
+AnyEngine = GenericLeasingKind

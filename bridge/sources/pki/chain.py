@@ -20,12 +20,12 @@ _REVOCATION_URL_PATH = re.compile(
 """Matches at each ``/v1/``: a proxy's path prefix may precede Vault's, and may contain another."""
 
 
-def read(pem: str) -> Certificate:
+def parse_certificate(pem: str) -> Certificate:
     """Parse a PEM certificate. Raises ``ValueError`` if it is invalid."""
     return x509.load_pem_x509_certificate(pem.encode())
 
 
-def read_all(pem: str) -> list[Certificate]:
+def parse_certificate_bundle(pem: str) -> list[Certificate]:
     """Parse all certificates of a PEM bundle. Raises ``ValueError`` if there is none."""
     return x509.load_pem_x509_certificates(pem.encode())
 
@@ -35,7 +35,7 @@ def fingerprint(certificate: Certificate) -> str:
     return certificate.fingerprint(SHA256()).hex()
 
 
-def digest(certificates: Iterable[Certificate]) -> str:
+def digest_of_chain(certificates: Iterable[Certificate]) -> str:
     """Return a digest of a chain, in its order, as labels keep it."""
     return hashlib.sha256(" ".join(map(fingerprint, certificates)).encode()).hexdigest()
 
@@ -63,7 +63,7 @@ def not_after(certificate: Certificate) -> float:
     return certificate.not_valid_after_utc.timestamp()
 
 
-def longest_lived_path(
+def longest_lived_path_to_root(
     certificate: Certificate, others: Sequence[Certificate]
 ) -> tuple[Certificate, ...]:
     """Return the path from a certificate up to a root that stays valid longest.
@@ -75,12 +75,12 @@ def longest_lived_path(
         return (certificate,)
     rest = [other for other in others if other != certificate]
     parents = (other for other in rest if other.subject == certificate.issuer)
-    paths = [longest_lived_path(parent, rest) for parent in parents]
+    paths = [longest_lived_path_to_root(parent, rest) for parent in parents]
     best = max(paths, key=lambda path: min(map(not_after, path)), default=())
     return (certificate, *best)
 
 
-def revocation_mounts(path: Iterable[Certificate]) -> Iterator[str]:
+def mounts_in_crl_and_ocsp_urls(path: Iterable[Certificate]) -> Iterator[str]:
     """Yield the Vault mounts named in the certificates' CRL and OCSP URLs."""
     for certificate in path:
         for url in _revocation_urls(certificate):
@@ -109,24 +109,29 @@ def forbidden_name(
     for extension in _extensions(issuer):
         if isinstance(extension, x509.NameConstraints):
             return next(
-                (text for name_type, text in names if _forbids(extension, name_type, text)), None
+                (
+                    text
+                    for name_type, text in names
+                    if _constraints_forbid_name(extension, name_type, text)
+                ),
+                None,
             )
     return None
 
 
-def _forbids(
+def _constraints_forbid_name(
     constraints: x509.NameConstraints, name_type: type[x509.GeneralName], text: str
 ) -> bool:
     permitted = [
         tree for tree in constraints.permitted_subtrees or () if isinstance(tree, name_type)
     ]
     excluded = [tree for tree in constraints.excluded_subtrees or () if isinstance(tree, name_type)]
-    if permitted and not any(_is_within(text, tree) for tree in permitted):
+    if permitted and not any(_is_name_in_subtree(text, tree) for tree in permitted):
         return True
-    return any(_is_within(text, tree) for tree in excluded)
+    return any(_is_name_in_subtree(text, tree) for tree in excluded)
 
 
-def _is_within(text: str, tree: x509.GeneralName) -> bool:
+def _is_name_in_subtree(text: str, tree: x509.GeneralName) -> bool:
     if not isinstance(tree, x509.DNSName):
         return ip_address(text) in tree.value
     host, domain = text.lower(), tree.value.lower()
@@ -136,6 +141,10 @@ def _is_within(text: str, tree: x509.GeneralName) -> bool:
 
 
 # Former names, which are released.
+read = parse_certificate
+read_all = parse_certificate_bundle
+longest_lived_path = longest_lived_path_to_root
+revocation_mounts = mounts_in_crl_and_ocsp_urls
 name = subject_name
 starts = not_before
 ends = not_after

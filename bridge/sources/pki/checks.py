@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-def check_older_policy(
+def check_for_outdated_policy(
     vault: Vault, source: PkiRole, issuer_rule: Rule, where: str
 ) -> Iterator[Finding]:
     """Report a policy written by an earlier release, which allows fewer request parameters.
@@ -39,11 +39,11 @@ def check_older_policy(
         granted = []
     if issuer_rule.is_granted_by(granted):
         return
-    if requests.allows_parameters(vault, source):
+    if requests.policy_allows_request_parameters(vault, source):
         message = "the bridge's policy does not let it see whether the issuer is revoked"
         yield Finding(Level.WARNING, where, f"{message}: {requests.REWRITE_POLICY_HINT}")
     else:
-        message = f"{requests.not_granted_message(source)}: {requests.REWRITE_POLICY_HINT}"
+        message = f"{requests.policy_refusal_message(source)}: {requests.REWRITE_POLICY_HINT}"
         yield Finding(Level.ERROR, where, message, Exit.HELD)
 
 
@@ -51,14 +51,14 @@ def check_role_supports_request(
     source: PkiRole, role: Mapping[str, Any], where: str
 ) -> Iterator[Finding]:
     """Report configured names and options that the role does not support."""
-    messages = list(dict.fromkeys(names.refused_names(source, role)))
+    messages = list(dict.fromkeys(names.messages_for_refused_names(source, role)))
     if source.revoke and role.get("no_store"):
         message = f"Vault cannot revoke what {source} does not store: set `no_store=false` on it"
         messages.append(message)
     if role.get("key_type") == "any":
         messages.append(f"{source} makes no keys: set its `key_type` to `rsa`, `ec` or `ed25519`")
     yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
-    if names.depends_on_the_login(role):
+    if names.allowed_names_depend_on_requester(role):
         message = f"{source} allows names by who asks: only a certificate shows whether these fit"
         yield Finding(Level.NOTE, where, message)
 
@@ -92,7 +92,7 @@ def clock_skew_message(vault_ahead: float) -> str:
     )
 
 
-def check_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     """Report the keystores whose password cannot be used."""
     for secret in (secret for secret in desired.secrets if secret.source == source):
         try:
@@ -106,7 +106,8 @@ def check_key_pairs(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     for secret in (secret for secret in desired.secrets if secret.source == source):
         with suppress(ContentRefused):  # reported with the configuration
             baseline, other_key, other_certificate = (
-                _rendered(secret.content, changed) for changed in ("", "private_key", "certificate")
+                _render_with_one_field_changed(secret.content, changed)
+                for changed in ("", "private_key", "certificate")
             )
             if other_key != baseline == other_certificate:
                 message = (
@@ -116,7 +117,7 @@ def check_key_pairs(source: PkiRole, desired: Desired) -> Iterator[Finding]:
                 yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD)
 
 
-def _rendered(content: Content, changed: str) -> list[bytes]:
+def _render_with_one_field_changed(content: Content, changed: str) -> list[bytes]:
     fields = {name: "other" if name == changed else "same" for name in FIELDS}
     return [file.reveal() for file in render_files(fields, content).values()]
 
@@ -179,6 +180,8 @@ def check_lifetime(
 
 
 # Former names, which are released.
+check_older_policy = check_for_outdated_policy
+check_passwords = check_keystore_passwords
 check_abilities = check_role_supports_request
 clock_difference = clock_skew_message
 life_of = certificate_lifetime

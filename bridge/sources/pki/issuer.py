@@ -42,26 +42,26 @@ def read_issuer_with_chain(
     vault: Vault, source: PkiRole, reference: str, *, patient: bool
 ) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
-    entry = _read_entry(vault, source, reference, retry=patient)
+    entry = _read_issuer_from_vault(vault, source, reference, retry=patient)
     path = _cache_chain(entry, source, reference)
     signer, first_to_expire = path[0], min(path, key=chain.not_after)
     revoked = (
         signer if entry.get("revoked") else _revoked_issuer(vault, source, path, retry=patient)
     )
-    certificates = [chain.read(pem) for pem in entry.get("ca_chain") or ()] or [signer]
+    certificates = [chain.parse_certificate(pem) for pem in entry.get("ca_chain") or ()] or [signer]
     return IssuerDocument(
         chain.fingerprint(signer),
         chain.not_after(first_to_expire),
         name=chain.subject_name(first_to_expire),
         revoked=chain.subject_name(revoked) if revoked else "",
-        unfit=_unfit_reason(entry, source, path),
+        unfit=_why_issuer_cannot_sign(entry, source, path),
         truncates=first_to_expire == signer and entry.get("leaf_not_after_behavior") == "truncate",
-        chain=chain.digest(certificates),
+        chain=chain.digest_of_chain(certificates),
         chain_signed=max(map(chain.not_before, certificates)) + DEFAULT_BACKDATE_SECONDS,
     )
 
 
-def revoked_in_chain(vault: Vault, source: PkiRole, fingerprint: str) -> str | None:
+def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: str) -> str | None:
     """Return the subject of a revoked certificate in an issuer's chain; None if none is known.
 
     Raises ``VaultUnreachable`` and ``LoginRefused``.
@@ -91,23 +91,27 @@ def _read_all_issuers(vault: Vault, source: PkiRole) -> None:
         references = vault.list_keys(source, f"{source.mount}/issuers")
     for reference in references:
         with suppress(VaultRefused):
-            _cache_chain(_read_entry(vault, source, reference, retry=True), source, reference)
+            _cache_chain(
+                _read_issuer_from_vault(vault, source, reference, retry=True), source, reference
+            )
 
 
 def _cache_chain(
     entry: Mapping[str, Any], source: PkiRole, reference: str
 ) -> tuple[chain.Certificate, ...]:
     """Return the path from an issuer up to a root, and keep it in ``_KNOWN_ISSUERS``."""
-    signer = chain.read(entry["certificate"])
-    path = chain.longest_lived_path(
-        signer, [chain.read(pem) for pem in entry.get("ca_chain") or ()]
+    signer = chain.parse_certificate(entry["certificate"])
+    path = chain.longest_lived_path_to_root(
+        signer, [chain.parse_certificate(pem) for pem in entry.get("ca_chain") or ()]
     )
     key = source.namespace, source.mount, chain.fingerprint(signer)
     _KNOWN_ISSUERS[key] = _KnownIssuer(entry.get("issuer_id") or reference, path)
     return path
 
 
-def _read_entry(vault: Vault, source: PkiRole, reference: str, *, retry: bool) -> Mapping[str, Any]:
+def _read_issuer_from_vault(
+    vault: Vault, source: PkiRole, reference: str, *, retry: bool
+) -> Mapping[str, Any]:
     api_path = f"{source.mount}/issuer/{reference}"
     try:
         return vault.read(source, api_path, patient=retry)
@@ -122,18 +126,23 @@ def _revoked_issuer(
     vault: Vault, source: PkiRole, path: Sequence[chain.Certificate], *, retry: bool
 ) -> chain.Certificate | None:
     """Return an issuer that its parent has revoked, which may be in another mount of this Vault."""
-    mounts = (m.removeprefix(f"{source.namespace}/") for m in chain.revocation_mounts(path))
+    mounts = (
+        m.removeprefix(f"{source.namespace}/") for m in chain.mounts_in_crl_and_ocsp_urls(path)
+    )
     for mount in dict.fromkeys((source.mount, *mounts)):
         for issuer in path:
             with suppress(VaultRefused, NotVault):  # no such certificate there, or no such mount
                 api_path = f"{mount}/cert/{chain.serial(issuer)}"
                 stored = vault.read(source, api_path, patient=retry)
-                if stored.get("revocation_time") and chain.read(stored["certificate"]) == issuer:
+                if (
+                    stored.get("revocation_time")
+                    and chain.parse_certificate(stored["certificate"]) == issuer
+                ):
                     return issuer
     return None
 
 
-def _unfit_reason(
+def _why_issuer_cannot_sign(
     entry: Mapping[str, Any], source: PkiRole, path: Sequence[chain.Certificate]
 ) -> str:
     signer = chain.subject_name(path[0])

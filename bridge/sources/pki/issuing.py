@@ -24,14 +24,16 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[], NewCredential]:
+def prepare_certificate_issuing(
+    vault: Vault, action: MintGeneration, source: PkiRole
+) -> Callable[[], NewCredential]:
     """Return the call that issues a certificate, after all checks that need none.
 
     The recorded issuer and chain are read in the same way as by a poll. Two different ways to
     identify them could disagree forever.
     """
     passwords = keystore.passwords_of(action.content)
-    issuer = requests.issuer_of(vault, source)
+    issuer = requests.read_signing_issuer(vault, source)
     if problem := source.why_no_certificate(issuer, time.time()):
         raise VaultRefused(Reason.CERTIFICATE_INVALID, problem)
     issue = partial(
@@ -52,13 +54,15 @@ def prepare(vault: Vault, action: MintGeneration, source: PkiRole) -> Callable[[
 
 
 def _raise_if_invalid(credential: NewCredential, vault_ahead: float) -> None:
-    certificate = chain.read(credential.fields["certificate"])
-    path = chain.longest_lived_path(certificate, chain.read_all(credential.fields["ca_chain"]))
+    certificate = chain.parse_certificate(credential.fields["certificate"])
+    path = chain.longest_lived_path_to_root(
+        certificate, chain.parse_certificate_bundle(credential.fields["ca_chain"])
+    )
     not_before, not_after = max(map(chain.not_before, path)), min(map(chain.not_after, path))
     now = time.time()
     if not_before <= now < not_after:
         return
-    issuer = chain.subject_name(chain.read(credential.fields["issuing_ca"]))
+    issuer = chain.subject_name(chain.parse_certificate(credential.fields["issuing_ca"]))
     message = (
         f"the new certificate from {issuer} is not valid now, but from"
         f" {timestamp(not_before)} to {timestamp(not_after)}"
@@ -83,3 +87,7 @@ def _with_labels_and_keystores(
         for file, password in passwords.items()
     }
     return replace(credential, labels=labels, files=files)
+
+
+# Former names, which are released.
+prepare = prepare_certificate_issuing

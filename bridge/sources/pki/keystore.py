@@ -23,17 +23,19 @@ def read_password(path: str) -> Concealed:
     try:
         password = read_text(path, limit=MIB).strip()
     except OSError as error:
-        raise _unusable(path, f"cannot be read ({error.strerror})") from None
+        raise _unusable_password_file_error(path, f"cannot be read ({error.strerror})") from None
     if not password:
-        raise _unusable(path, "is empty")
+        raise _unusable_password_file_error(path, "is empty")
     if "\n" in password:
-        raise _unusable(path, "has several lines")
+        raise _unusable_password_file_error(path, "has several lines")
     if not (password.isascii() and password.isprintable()):
-        raise _unusable(path, "has characters besides printable ASCII, which Java refuses")
+        raise _unusable_password_file_error(
+            path, "has characters besides printable ASCII, which Java refuses"
+        )
     return Concealed(password.encode())
 
 
-def _unusable(path: str, problem: str) -> VaultRefused:
+def _unusable_password_file_error(path: str, problem: str) -> VaultRefused:
     message = f"the `password_file` {path} {problem}"
     return VaultRefused(Reason.FORMAT_CANNOT_HOLD, message, hint="put the password there, alone")
 

@@ -23,14 +23,14 @@ from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_capabilities
 from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
-from bridge.sources.lease_limits import tune_rule
+from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import (
     certificate_lifetime,
+    check_for_outdated_policy,
     check_key_pairs,
+    check_keystore_passwords,
     check_lifetime,
-    check_older_policy,
-    check_passwords,
     check_role_supports_request,
     check_validity,
 )
@@ -38,8 +38,8 @@ from bridge.sources.pki.source import FIELDS, PARAMETERS, PkiRole
 from bridge.sources.validation import (
     ValidationErrors,
     as_mapping,
-    credential_key_errors,
-    precheck_key_errors,
+    credential_content_config_errors,
+    misplaced_precheck_errors,
 )
 
 if TYPE_CHECKING:
@@ -127,12 +127,12 @@ class Pki(Kind[PkiRole, PkiSection]):
         if not any(section.get(key) for key in ("common_name", "alt_names", "ip_sans", "uri_sans")):
             message = "a name is needed: this, or one in `alt_names`, `ip_sans` or `uri_sans`"
             yield ("secrets", name, self.key, "common_name"), message
-        yield from credential_key_errors(name, secret, FIELDS)
-        yield from precheck_key_errors(name, secret)
+        yield from credential_content_config_errors(name, secret, FIELDS)
+        yield from misplaced_precheck_errors(name, secret)
 
     def look(self, vault: Vault, source: PkiRole, *, patient: bool) -> Document:
         """Return the role's issuer."""
-        return requests.issuer_of(vault, source, patient=patient)
+        return requests.read_signing_issuer(vault, source, patient=patient)
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
@@ -142,7 +142,7 @@ class Pki(Kind[PkiRole, PkiSection]):
 
         del meta, in_use
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
-        return PreparedCredential(issuing.prepare(vault, action, action.source))
+        return PreparedCredential(issuing.prepare_certificate_issuing(vault, action, action.source))
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
         """Look up the certificate by its serial number."""
@@ -152,7 +152,7 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Look up the issuer that signed the certificate, which the role may have left since."""
         from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
 
-        return issuer.revoked_in_chain(vault, source, leased.issuer)
+        return issuer.revoked_subject_in_issuer_chain(vault, source, leased.issuer)
 
     def revoke(self, vault: Vault, source: PkiRole, leased: Leased) -> None:
         """Revoke the certificate by its serial number."""
@@ -170,10 +170,10 @@ class Pki(Kind[PkiRole, PkiSection]):
         revoke = Rule(f"{mount}/revoke", ("update",), "revoke a certificate", ("serial_number",))
         return (
             Rule(f"{mount}/roles/{source.role}", ("read",), "see which issuer signs"),
-            _issuer_rule(source),
+            _policy_rule_to_read_issuers(source),
             Rule(f"{mount}/{source.place}", ("update",), "issue a certificate", PARAMETERS),
             *((revoke,) if source.revoke else ()),
-            tune_rule(source),
+            policy_rule_to_read_mount_ttls(source),
         )
 
     def check(
@@ -182,18 +182,19 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Report whatever would keep a certificate from being issued, accepted or renewed."""
         if not isinstance(seen, IssuerDocument):
             return
-        where, issuer_rule = config_keys_of(source, desired), _issuer_rule(source)
-        optional = (issuer_rule, tune_rule(source))  # earlier releases' policies lack them
+        where, issuer_rule = config_keys_of(source, desired), _policy_rule_to_read_issuers(source)
+        # earlier releases' policies lack them
+        optional = (issuer_rule, policy_rule_to_read_mount_ttls(source))
         needed = tuple(rule for rule in self.rules(source) if rule not in optional)
         lacking = list(check_capabilities(vault, where, needed))
         yield from lacking
         yield from check_key_pairs(source, desired)
-        yield from check_passwords(source, desired)
+        yield from check_keystore_passwords(source, desired)
         try:
             if not lacking:
-                yield from check_older_policy(vault, source, issuer_rule, where)
-            role = requests.role_of(vault, source)
-            limits = requests.limits_of(vault, source, role)
+                yield from check_for_outdated_policy(vault, source, issuer_rule, where)
+            role = requests.read_pki_role(vault, source)
+            limits = requests.effective_certificate_ttls(vault, source, role)
             is_known = requests.is_lifetime_known(vault, source, role)
             vault_ahead = requests.vault_clock_ahead_by(vault)
         except VaultError as error:
@@ -206,7 +207,7 @@ class Pki(Kind[PkiRole, PkiSection]):
         yield from check_lifetime(source, limits, seen, desired, now, is_known=is_known)
 
 
-def _issuer_rule(source: PkiRole) -> Rule:
+def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
     """Return the rule to read the mount's issuers: a certificate in use may be a former one's."""
     return Rule(
         f"{source.mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True

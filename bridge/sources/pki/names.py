@@ -36,11 +36,11 @@ def _punycode(name: str) -> str:
     return name
 
 
-def refused_names(source: PkiRole, role: Role) -> Iterator[str]:
+def messages_for_refused_names(source: PkiRole, role: Role) -> Iterator[str]:
     """Yield each name that a certificate certainly cannot have, with the remedy."""
     yield from _common_name_refusals(source, role)
     for name in _alternative_names(source):
-        if _is_dropped(name, role):
+        if _would_vault_omit_name(name, role):
             if name in source.alt_names:  # a common name need not be a host's
                 yield f"{name} is no host name, so Vault leaves it out: correct or remove it"
         elif remedy := _remedy_if_refused(name if "@" in name else _punycode(name), role):
@@ -49,7 +49,7 @@ def refused_names(source: PkiRole, role: Role) -> Iterator[str]:
     yield from _uri_refusals(source, role)
 
 
-def _is_dropped(name: str, role: Role) -> bool:
+def _would_vault_omit_name(name: str, role: Role) -> bool:
     if "@" in name:
         return False
     if _is_wildcard(name) and not _is_openbao_role(role):
@@ -61,7 +61,7 @@ def _is_openbao_role(role: Role) -> bool:
     return "not_after_bound" in role
 
 
-def depends_on_the_login(role: Role) -> bool:
+def allowed_names_depend_on_requester(role: Role) -> bool:
     """Return whether the allowed names depend on the requester, which only issuing reveals."""
     keys = ("allowed_domains_template", "allowed_uri_sans_template", "allow_token_displayname")
     return any(role.get(key) for key in keys)
@@ -110,11 +110,14 @@ def _is_in_allowed_domains(name: str, role: Role) -> bool:
         if is_subdomain or (parent or domain) in _LOCAL:
             return True
     return any(
-        _allows(allowed, name, parent, role) for allowed in role.get("allowed_domains") or ()
+        _allowed_domain_covers_name(allowed, name, parent, role)
+        for allowed in role.get("allowed_domains") or ()
     )
 
 
-def _allows(allowed: str, name: str, wildcard_parent: str | None, role: Role) -> bool:
+def _allowed_domain_covers_name(
+    allowed: str, name: str, wildcard_parent: str | None, role: Role
+) -> bool:
     """Return whether one of the role's ``allowed_domains`` covers a name, or may do so."""
     domain = name.rpartition("@")[2]
     if role.get("allowed_domains_template") and "{{" in allowed:
@@ -157,4 +160,5 @@ def _uri_refusals(source: PkiRole, role: Role) -> Iterator[str]:
 
 
 # Former names, which are released.
-refusals = refused_names
+depends_on_the_login = allowed_names_depend_on_requester
+refusals = messages_for_refused_names

@@ -24,7 +24,7 @@ REWRITE_POLICY_HINT = "write the policy again, as `vault-bridge policy --command
 _NOT_STORED = re.compile(r"certificate with serial \S+ not found")
 
 
-def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[str, Any]:
+def read_pki_role(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[str, Any]:
     """Read the role; refuse one whose certificates cannot be kept valid."""
     role = vault.leases.roles.definition(source, patient=patient)
     if "issuer_ref" not in role:
@@ -45,41 +45,45 @@ def role_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[s
     return role
 
 
-def limits_of(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
+def effective_certificate_ttls(
+    vault: Vault, source: PkiRole, role: Mapping[str, Any]
+) -> RoleDocument:
     """Return the TTLs that apply. Unlike in other engines, the role's replace the mount's."""
     from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL  # noqa: PLC0415 - it imports hvac
 
-    limits = _known_limits(vault, source, role)
+    limits = _ttls_set_on_role_or_mount(vault, source, role)
     return RoleDocument(
         limits.default_ttl or VAULT_DEFAULT_MAX_TTL, limits.max_ttl or VAULT_DEFAULT_MAX_TTL
     )
 
 
 def is_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
-    """Return whether ``limits_of`` rests on no guess about the server's own TTLs."""
-    limits = _known_limits(vault, source, role)
+    """Return whether ``effective_certificate_ttls`` rests on no guess about the server's TTLs."""
+    limits = _ttls_set_on_role_or_mount(vault, source, role)
     return bool((source.ttl or limits.default_ttl) and limits.max_ttl)
 
 
-def _known_limits(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> RoleDocument:
+def _ttls_set_on_role_or_mount(
+    vault: Vault, source: PkiRole, role: Mapping[str, Any]
+) -> RoleDocument:
     mount = vault.leases.roles.effective_ttls(source.mount, f"roles/{source.role}")
     return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
 
 
-def issuer_of(vault: Vault, source: PkiRole, *, patient: bool = True) -> IssuerDocument:
+def read_signing_issuer(vault: Vault, source: PkiRole, *, patient: bool = True) -> IssuerDocument:
     """Read the issuer that signs: the configured one, or else the role's."""
     from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
 
-    role = role_of(vault, source, patient=patient)
+    role = read_pki_role(vault, source, patient=patient)
     reference = source.issuer_ref or role["issuer_ref"] or "default"
     return issuer.read_issuer_with_chain(vault, source, reference, patient=patient)
 
 
-def read_issuer(pem: str) -> IssuerDocument:
+def parse_issuer_pem(pem: str) -> IssuerDocument:
     """Parse a PEM issuer, ignoring its chain. Raises ``ValueError`` if it is invalid."""
     from bridge.sources.pki import chain  # noqa: PLC0415 - as above
 
-    certificate = chain.read(pem)
+    certificate = chain.parse_certificate(pem)
     return IssuerDocument(chain.fingerprint(certificate), chain.not_after(certificate))
 
 
@@ -110,7 +114,7 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
             raise
         # Vault does not say whether the path or a parameter was denied.
         raise VaultRefused(
-            error.reason, not_granted_message(source), hint=REWRITE_POLICY_HINT
+            error.reason, policy_refusal_message(source), hint=REWRITE_POLICY_HINT
         ) from None
     serial = str(data["serial_number"])
     data["ca_chain"] = "\n".join(data.get("ca_chain") or [data["issuing_ca"]])
@@ -124,13 +128,13 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
 
 
-def not_granted_message(source: PkiRole) -> str:
+def policy_refusal_message(source: PkiRole) -> str:
     """Return the message for a request that the policy refuses."""
     parameters = ", ".join(f"`{name}`" for name in source.request[1])
     return f"the bridge's policy does not allow {source.mount}/{source.place} with {parameters}"
 
 
-def allows_parameters(vault: Vault, source: PkiRole) -> bool:
+def policy_allows_request_parameters(vault: Vault, source: PkiRole) -> bool:
     """Return whether the policy allows the request's parameters, without issuing anything.
 
     No API shows the allowed parameters to the bridge. But Vault applies the policy before the
@@ -175,6 +179,11 @@ def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
 
 
 # Former names, which are released.
+role_of = read_pki_role
+limits_of = effective_certificate_ttls
+issuer_of = read_signing_issuer
+read_issuer = parse_issuer_pem
+allows_parameters = policy_allows_request_parameters
 vaults_time = current_vault_time
 clock_ahead = vault_clock_ahead_by
-not_granted = not_granted_message
+not_granted = policy_refusal_message

@@ -25,12 +25,12 @@ from bridge.sources.checks import (
     TERMINATE_CONNECTIONS_SQL,
     check_capabilities,
     check_username_and_password,
-    closes_connections,
     rounded_up_duration,
+    statements_close_connections,
 )
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential, config_keys_of
 from bridge.sources.static.source import StaticRoles
-from bridge.sources.validation import ValidationErrors, as_mapping, credential_key_errors
+from bridge.sources.validation import ValidationErrors, as_mapping, credential_content_config_errors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -65,8 +65,8 @@ class Static(Kind[StaticRoles, StaticSection]):
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a role that is named twice."""
         del document
-        yield from credential_key_errors(name, secret)
-        _, roles = _raw_roles(secret)
+        yield from credential_content_config_errors(name, secret)
+        _, roles = _mount_and_roles_in_raw_entry(secret)
         if len(set(roles)) < len(roles):
             message = "two different roles are needed, so that both are valid together"
             yield ("secrets", name, "static", "roles"), message
@@ -75,7 +75,7 @@ class Static(Kind[StaticRoles, StaticSection]):
         """Yield an error for each role that two secrets use: one would rotate the other's."""
         owners: dict[tuple[str, str], str] = {}
         for name, secret in secrets.items():
-            mount, roles = _raw_roles(secret)
+            mount, roles = _mount_and_roles_in_raw_entry(secret)
             for role in roles:
                 owner = owners.setdefault((mount, role), name)
                 if owner != name:
@@ -153,16 +153,20 @@ class Static(Kind[StaticRoles, StaticSection]):
         """Report whether the old and the new password can be valid together."""
         del now
         if isinstance(seen, StaticDocument):
-            yield from check_static(source, seen, desired)
+            yield from check_static_roles(source, seen, desired)
             yield from check_capabilities(
                 vault, config_keys_of(source, desired), self.rules(source)
             )
         if len(source.roles) > 1:
             yield from check_username_and_password(source, desired)
-            yield from _check_connections(vault, source, config_keys_of(source, desired))
+            yield from _check_rotation_closes_connections(
+                vault, source, config_keys_of(source, desired)
+            )
 
 
-def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterator[Finding]:
+def _check_rotation_closes_connections(
+    vault: Vault, source: StaticRoles, where: str
+) -> Iterator[Finding]:
     """Report roles of a pair whose rotation, which revokes a password, closes no connection."""
     try:
         roles = {role: vault.statics.definition(source, role) for role in source.roles}
@@ -170,7 +174,9 @@ def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterato
         yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
         return
     names = [
-        n for n, role in roles.items() if not closes_connections(role.get("rotation_statements"))
+        n
+        for n, role in roles.items()
+        if not statements_close_connections(role.get("rotation_statements"))
     ]
     if names:
         message = (
@@ -181,7 +187,7 @@ def _check_connections(vault: Vault, source: StaticRoles, where: str) -> Iterato
         yield Finding(Level.WARNING, where, message)
 
 
-def _raw_roles(secret: Mapping[str, Any]) -> tuple[str, list[str]]:
+def _mount_and_roles_in_raw_entry(secret: Mapping[str, Any]) -> tuple[str, list[str]]:
     """Return the mount and the static roles in the raw data of a secret."""
     static = as_mapping(secret.get("static"))
     roles = static.get("roles")
@@ -189,14 +195,14 @@ def _raw_roles(secret: Mapping[str, Any]) -> tuple[str, list[str]]:
     return without_slashes(str(static.get("mount"))), names
 
 
-def check_static(
+def check_static_roles(
     source: StaticRoles, document: StaticDocument, desired: Desired
 ) -> Iterator[Finding]:
     """Report whether the old and the new password can be valid together."""
     timeout = desired.rollout.timeout
     for secret in (secret for secret in desired.secrets if secret.source == source):
         where, rules = f"secrets.{secret.name}", secret.lease
-        yield from _check_imported(source, document, where)
+        yield from _check_never_rotated_roles(source, document, where)
         if len(source.roles) == 1:
             message = (
                 f"{source.roles[0]} is alone, so each rotation invalidates the password in use: new"
@@ -232,7 +238,9 @@ def check_static(
             yield Finding(Level.ERROR, where, message, Exit.HELD)
 
 
-def _check_imported(source: StaticRoles, document: StaticDocument, where: str) -> Iterator[Finding]:
+def _check_never_rotated_roles(
+    source: StaticRoles, document: StaticDocument, where: str
+) -> Iterator[Finding]:
     """Report roles that Vault has never rotated."""
     first = source.roles[0]
     for name in (name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED):
@@ -272,3 +280,7 @@ def _check_schedules(document: StaticDocument, where: str, timeout: float) -> It
             "a long `rotation_period` is safer"
         )
         yield Finding(Level.WARNING, where, message)
+
+
+# Former names, which are released.
+check_static = check_static_roles

@@ -154,7 +154,7 @@ class Driven(Loop):
         if self._clock.boot() < self.due:
             return
         try:
-            pause = self.pause_after(self.step_or_stand_by())
+            pause = self.seconds_until_next_cycle(self.step_or_stand_by())
         except SwarmError:
             pause = 1.0
         self.due = self._clock.boot() + pause

@@ -25,7 +25,7 @@ from bridge.model.cycle.world import World
 from bridge.model.vault.folder import ReadUnit
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.watcher import SwarmWatcher
-from bridge.observe.vault.trigger import TriggerWrites
+from bridge.observe.vault.trigger import WritesToTriggerPath
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
@@ -91,7 +91,10 @@ class Process:
             patch("bridge.loop.reconcile.Auditor", self._make_auditor),
             patch("bridge.loop.planning.IncrementalPlanner", lambda: self.planner),
             patch("bridge.loop.watch.SwarmWatcher", self._make_swarm_watch),
-            patch("bridge.observe.swarm.cache.DerivedView", lambda: CheckedView(bench.fail)),
+            patch(
+                "bridge.observe.swarm.cache.ViewWithVersionsAndKinds",
+                lambda: CheckedView(bench.fail),
+            ),
         ):
             self.reconciler = Reconciler(
                 configuration, wiring, clock, logs.logger(), knowledge=self._knowledge
@@ -147,7 +150,7 @@ class Process:
 
     def trigger(self, path: str, created: str) -> None:
         """Simulate the polling thread that finds a write to ``poll.trigger``."""
-        self._watcher.fire(TriggerWrites(created, frozenset((path,)), everything=False))
+        self._watcher.fire(WritesToTriggerPath(created, frozenset((path,)), everything=False))
 
     def _now(self) -> float:
         return self._stopped_at or self._bench.clock()
@@ -227,7 +230,7 @@ class _EagerWatcher(VaultWatcher):
             self._schedule.make_all_due(self._clock.boot())
         super().read_all_due()
 
-    def fire(self, writes: TriggerWrites) -> None:
+    def fire(self, writes: WritesToTriggerPath) -> None:
         self._schedule_triggered_reads(writes)
 
     def _read_unit(self, vault: Vault, unit: ReadUnit) -> None:

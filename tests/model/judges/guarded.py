@@ -90,7 +90,7 @@ class GuardedWrites:
 
     def _judge(
         self,
-        right: rights.EngineRight,
+        right: rights.PermittedEngineCall,
         body: Json,
         object_id: str = "",
         index: int = 0,
@@ -102,7 +102,7 @@ class GuardedWrites:
             wanted: The fields that the guard must write; by default those of the body.
         """
         engine, content = _Engine(self._swarm), json.dumps(body)
-        call = calls._Call(  # noqa: SLF001 - the fake's ids fit none of the guard's URLs
+        call = calls._DockerApiRequest(  # noqa: SLF001 - the fake's ids fit none of the guard's URLs
             rules=self._rules,
             engine=cast("GuardEngineConnection", engine),
             object_id=object_id,

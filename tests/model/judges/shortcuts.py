@@ -8,23 +8,23 @@ from dataclasses import fields, replace
 from typing import Any
 
 from bridge.decide.cycle import decide
-from bridge.decide.inputs.resolve import Resolved
+from bridge.decide.inputs.resolve import ResolvedConfiguration
 from bridge.decide.next_cycle.cadence import MAX_FULL_DECISION_INTERVAL
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
 from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.decide.reuse.results import SecretResult
 from bridge.decide.services.progress import candidate_version_ids
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan, only_mirrors, without_postponed
+from bridge.model.cycle.plan import Plan, only_mirrors, without_postponable_actions
 from bridge.model.cycle.world import World
 from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.links import LinkedObjects
 from bridge.model.swarm.service_kinds import with_kinds
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
-from bridge.observe.swarm.derived_view import DerivedView
+from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
 
 Fail = Callable[[Exception], None]
 
@@ -43,7 +43,7 @@ class CheckedPlanner(IncrementalPlanner):
 
     def decide(
         self,
-        resolved: Resolved,
+        resolved: ResolvedConfiguration,
         world: World,
         memory: Memory,
         now: float,
@@ -61,7 +61,7 @@ class CheckedPlanner(IncrementalPlanner):
 
     def next_memory(
         self,
-        resolved: Resolved,
+        resolved: ResolvedConfiguration,
         memory: Memory,
         world: World,
         outcomes: Iterable[Outcome],
@@ -77,17 +77,17 @@ class CheckedPlanner(IncrementalPlanner):
             self._holds_until_its_deadline(resolved, world, result, now)
         return result
 
-    def _complete_shared_results(
+    def _extend_results_to_all_services(
         self, results: dict[str, SecretResult], group: LinkedObjects
     ) -> list[str]:
-        disturbed = super()._complete_shared_results(results, group)
+        disturbed = super()._extend_results_to_all_services(results, group)
         if group.shared_secrets:
             REUSED["disturbed" if disturbed else "shared"] += 1
             self._left_services_out = True
         return disturbed
 
     def _holds_until_its_deadline(
-        self, resolved: Resolved, world: World, memory: Memory, now: float
+        self, resolved: ResolvedConfiguration, world: World, memory: Memory, now: float
     ) -> None:
         """Check the plan that would be reused at the last moment, if nothing changed until then."""
         results = (*self._results.values(), *self._service_deadlines.values())
@@ -96,11 +96,11 @@ class CheckedPlanner(IncrementalPlanner):
         if self._inputs is None or later <= now:
             return
         inputs = replace(self._inputs, memory=memory, now=later)
-        if needs_full_decision(self._inputs, inputs) or any(
-            changed_input_keys(self._inputs, inputs)
+        if must_decide_all_secrets(self._inputs, inputs) or any(
+            keys_of_changed_inputs(self._inputs, inputs)
         ):
             return
-        if not any(self._due_keys(self._inputs, inputs, postpones=False)):
+        if not any(self._keys_due_for_new_decision(self._inputs, inputs, postpones=False)):
             REUSED["later"] += 1
             self._compare_plans(self._plan, decide(resolved, world, memory, later), world, False)
 
@@ -109,7 +109,7 @@ class CheckedPlanner(IncrementalPlanner):
         _compare("plan", ours, theirs, self._fail)
 
 
-class CheckedView(DerivedView):
+class CheckedView(ViewWithVersionsAndKinds):
     """Reports each view which differs from the one that is derived from the whole read."""
 
     def __init__(self, fail: Fail) -> None:
@@ -138,12 +138,14 @@ def _fields_of(value: Any) -> dict[str, Any]:
 
 def _comparable_plan(plan: Plan, world: World, *, postpones: bool) -> dict[str, Any]:
     """Return a plan's fields. The order of reports is free between secrets, that of chains not."""
-    values = _fields_of(without_postponed(plan) if postpones else plan)
+    values = _fields_of(without_postponable_actions(plan) if postpones else plan)
     values["chains"] = sorted(values["chains"], key=only_mirrors)  # as they are carried out
     values["finished"] = plan.finished
-    values["conditions"] = grouped((condition.name, condition) for condition in plan.conditions)
-    values["holds"] = grouped((hold.secret, hold) for hold in plan.holds)
-    values["notices"] = grouped((notice.secret, notice) for notice in plan.notices)
+    values["conditions"] = group_by_key(
+        (condition.name, condition) for condition in plan.conditions
+    )
+    values["holds"] = group_by_key((hold.secret, hold) for hold in plan.holds)
+    values["notices"] = group_by_key((notice.secret, notice) for notice in plan.notices)
     # Without a version on trial nothing bakes, and the time is counted anew in each cycle.
     values["rollouts"] = {
         name: status
@@ -177,6 +179,6 @@ def _comparable_view(view: SwarmView) -> dict[str, Any]:
     values["mirrors"] = view.versions
     files = {file.id for v in view.versions if v.file for file in v.files.values()}
     values["needed_files"] = view.needed_files & files.union(
-        stray.id for stray in view.orphaned_parts
+        stray.id for stray in view.files_without_a_version
     )
     return values

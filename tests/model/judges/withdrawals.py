@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.stored.docker_secret import is_part, read_parts
+from bridge.model.stored.docker_secret import is_extra_file_of_version, read_extra_files
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import REQUEST_PREFIX, OperatorRequest, RequestCommand
 from bridge.model.versions.labels import ROLL
@@ -76,9 +76,9 @@ class Withdrawals(Machine):
             path for path in ("db", "key") if self._is_requested(RequestCommand.RESUME, path)
         ]
         for secret_id, labels in self.ledger.labels.items():
-            if is_part(labels):
+            if is_extra_file_of_version(labels):
                 continue  # the first file has the marks of all
-            files = {secret_id, *(part.id for part in read_parts(labels).values())}
+            files = {secret_id, *(part.id for part in read_extra_files(labels).values())}
             path = self.ledger.files[secret_id].write.path
             # `resume` undoes an operator's rollback from a version, even from one that had failed.
             general = labels.get(quarantine_label_name())

@@ -8,7 +8,7 @@ import shlex
 from bridge.model.cycle.conditions import Condition
 from bridge.operate.requests import Operator, RequestRefused
 from bridge.report.status.messages import message_and_step_lines
-from bridge.report.status.pending import with_unstarted_changes
+from bridge.report.status.pending import plan_as_shown_by_status
 from tests.model.harness.runs import step
 from tests.model.judges.promises import Promises
 
@@ -40,7 +40,7 @@ class TakesAdvice(Promises):
         plan = self.cycle()
         if plan.chains:
             return
-        shown = with_unstarted_changes(plan, self.look().wishes, "manager")
+        shown = plan_as_shown_by_status(plan, self.look().wishes, "manager")
         advised = [
             (condition, command, text)
             for condition in shown.conditions

@@ -145,7 +145,7 @@ class Files(Claims, Withdrawals):
         self.all_is_current()
         assert (specs() == before) == (self.desired.rollout.skips_unchanged or not before)
         self.idle_cycles_write_nothing(10)
-        assert not self.look().orphaned_parts
+        assert not self.look().files_without_a_version
 
     def a_leak_is_cleared_up(self):
         """I15: the password alone is rotated, and its former version destroyed."""

@@ -136,7 +136,7 @@ class Model(Claims, Withdrawals):
     def is_held(self, secret_id: str, service_id: str) -> bool:
         """Return whether a service has proven a version, or had it from its stack."""
         version = self.look().version_by_id.get(secret_id)
-        return version is not None and not version.unproven_record(service_id)
+        return version is not None and not version.record_of_unproved_rollout(service_id)
 
     def earlier_waves_have_the_version(
         self, service_id: str, before: frozenset[str], after: frozenset[str]
@@ -243,7 +243,11 @@ class Model(Claims, Withdrawals):
             )
         rollback_targets = frozenset[str]().union(*(s.previous or () for s in view.services))
         # A service without tasks may still roll back to its previous version.
-        untried = (version.untried_record(s) for version in view.versions for s in version.records)
+        untried = (
+            version.record_if_no_task_ran_and_not_good(s)
+            for version in view.versions
+            for s in version.records
+        )
         rollback_targets = rollback_targets.union(
             *(record.baseline_ids for record in untried if record)
         )

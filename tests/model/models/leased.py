@@ -23,7 +23,7 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import Plan
-from bridge.model.stored.leased import custody_meta
+from bridge.model.stored.leased import custody_token_metadata
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.operate.requests import NoSuchSecret, Operator, RequestRefused
 from bridge.servers.swarm import Swarm
@@ -454,7 +454,9 @@ class LeasedMachine(Promises):
         self.requested.add(name)
         self.leases.passwords = [kind] if kind else []
         if not self.is_issued_by_us(name):
-            issued = self.leases.issue(DatabaseRole("", "db", name), custody_meta("default", name))
+            issued = self.leases.issue(
+                DatabaseRole("", "db", name), custody_token_metadata("default", name)
+            )
             user, password = issued.fields["username"], issued.fields["password"]
             self.vault.write(
                 name, password, username=user, id=issued.lease, accessor=issued.accessor

@@ -36,7 +36,7 @@ from bridge.model.versions.source import Source
 from bridge.report.policy.rules import custody_hcl, pipeline_hcl, token_role_command
 from bridge.servers.vault import Vault
 from bridge.sources.database.kind import check_role
-from bridge.sources.static.kind import check_static
+from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, ROLE, desired_of, leased, wanted
 
@@ -78,7 +78,7 @@ def test_vault_must_not_rotate_the_active_role_before_the_bridge_does(
     secret = replace(leased("api", rotate_every=every), source=pair)
     desired = desired_of(secrets=[secret], rollout=ROLLOUT)
     roles = {name: StaticRole("2026-11-01T00:00:00Z", period) for name in pair.roles}
-    findings = list(check_static(pair, StaticDocument(roles), desired))
+    findings = list(check_static_roles(pair, StaticDocument(roles), desired))
     assert len(findings) == 2
     for finding in findings:
         assert finding.level == (Level.ERROR if words else Level.OK)
@@ -89,7 +89,7 @@ def test_one_static_role_is_allowed_with_a_plain_warning() -> None:
     alone = StaticRoles("", "database", ("a",))
     desired = desired_of(secrets=[replace(leased("api"), source=alone)], rollout=ROLLOUT)
     document = StaticDocument({"a": StaticRole("2026-11-01T00:00:00Z", 3600.0)})
-    (finding,) = check_static(alone, document, desired)
+    (finding,) = check_static_roles(alone, document, desired)
     assert (finding.level, finding.code) == (Level.WARNING, Exit.DONE)
     assert "new logins fail" in finding.message
 

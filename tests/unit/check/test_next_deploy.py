@@ -12,7 +12,7 @@ from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.report.status.aliases import alias_lines, next_deploy_restarts
+from bridge.report.status.aliases import alias_lines, services_restarted_by_next_deploy
 from bridge.setup.advice import rollout_safety_advice
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
@@ -36,7 +36,7 @@ def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
         service_of("deployed", "db", stack="blog"),
         service_of("by_hand", "db_v2"),
     )
-    assert next_deploy_restarts("db", swarm, "default") == ["api", "migrate"]
+    assert services_restarted_by_next_deploy("db", swarm, "default") == ["api", "migrate"]
     (line,) = alias_lines("db", swarm, "default")
     assert "restarts api, migrate" in str(line)
 

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from bridge.cli import cli
-from bridge.evidence.chain import Line, head_after, next_record, verify
+from bridge.evidence.chain import EvidenceLine, chain_head_after, next_record, verify
 from tests.unit.evidence.audit_scenes import RECORDS
 from tests.unit.evidence.chains import chained
 from tests.unit.evidence.record_files import jsonl
@@ -66,8 +66,8 @@ def test_a_key_version_that_the_export_lacks_is_unverifiable(tmp_path, version, 
 @pytest.mark.parametrize(("key", "is_fault"), [("transit/old", True), ("transit/new", False)])
 def test_a_signature_of_a_former_key_is_unverifiable(key, is_fault):
     signed = _signed(ed25519.Ed25519PrivateKey.generate(), 1)
-    lines = [Line("f", record) for record in (*CHAIN, signed)]
-    verdict = verify(lines, head_after(signed, HEAD), check=lambda *_: "no", key=key)
+    lines = [EvidenceLine("f", record) for record in (*CHAIN, signed)]
+    verdict = verify(lines, chain_head_after(signed, HEAD), check=lambda *_: "no", key=key)
     assert (bool(verdict.faults), bool(verdict.unverified)) == (is_fault, not is_fault)
 
 

@@ -62,7 +62,7 @@ def test_each_line_names_its_instance_and_bridge(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(logs, "_identity_fields", {})
     stream = io.StringIO()
     logs.configure(stream)
-    logs.bind_identity("shop", "manager-1")
+    logs.add_instance_and_bridge_to_logs("shop", "manager-1")
     logs.logger().info(Event.LEADS)
     must_be_log_lines(stream.getvalue())
     (line,) = log_lines(stream.getvalue())

@@ -21,7 +21,7 @@ from bridge.operate import follow as follow_wish
 from bridge.operate import requests
 from bridge.operate.follow import RequestTimedOut
 from bridge.operate.requests import Operator, RequestRefused
-from bridge.servers.label_writes import write_state
+from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
 from tests.support.builders import desired_of, generation_secret, leased
 from tests.support.fakes import Clock, FakeSwarm
@@ -202,7 +202,7 @@ def test_revoke_first_is_refused_during_a_pause(paused: str) -> None:
     generation = generation_secret(1)
     swarm.create_secret(generation.name, Concealed(b"x"), generation.labels)
     desired = desired_of(secrets=[leased("api")])
-    write_state(cast("Swarm", swarm), desired.instance, {}, {})
+    write_state_config_labels(cast("Swarm", swarm), desired.instance, {}, {})
     operator = Operator(cast("Swarm", swarm), desired)
     operator.pause(paused, "a freeze")
     with pytest.raises(RequestRefused, match="a freeze") as refused:

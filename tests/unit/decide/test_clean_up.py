@@ -11,7 +11,7 @@ from bridge.errors import Exit, SwarmRefused
 from bridge.model.configuration.desired import Content, Format, LeaseRules
 from bridge.model.configuration.window import Window
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.copies import LabelCopy, removed_versions, write_copy
+from bridge.model.stored.copies import LabelCopy, removed_versions, write_label_copy
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
 from bridge.operate.requests import Operator, RequestRefused
@@ -472,7 +472,7 @@ def _keeper(text):
 
 def _copy(revision=0, **labels):
     version = secret_of(1)
-    return write_copy(
+    return write_label_copy(
         LabelCopy("gone", "db_v1", 1.0, {**version.labels, **labels}, revision=revision)
     )
 

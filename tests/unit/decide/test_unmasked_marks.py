@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.model.cycle.actions import Annotate
-from bridge.model.stored.marks import Quarantine, QuarantineCause, masked_marks
+from bridge.model.stored.marks import Quarantine, QuarantineCause, labels_with_engine_errors_masked
 from bridge.model.versions.labels import QUARANTINE
 from tests.support.builders import actions_of, desired_of, document, plan_of, secret_of, world_of
 
@@ -18,4 +18,4 @@ def test_unmasked_mark_is_rewritten_once() -> None:
     labels = {QUARANTINE: Quarantine(QuarantineCause.FAILURE, "2026-11-02T00:00:00Z", why).write()}
     (note,) = notes(labels)
     assert not note.put  # it would bring back a mark that the same cycle drops
-    assert notes(masked_marks(labels)) == []
+    assert notes(labels_with_engine_errors_masked(labels)) == []

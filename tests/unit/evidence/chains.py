@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from bridge.evidence.chain import head_after, next_record
+from bridge.evidence.chain import chain_head_after, next_record
 from bridge.model.stored.audit_head import AuditHead
 
 Record = dict[str, Any]
@@ -15,5 +15,5 @@ def chained(bodies: list[Record]) -> tuple[list[Record], AuditHead]:
     head, records = AuditHead(), []
     for body in bodies:
         records.append(next_record(body, head))
-        head = head_after(records[-1], head)
+        head = chain_head_after(records[-1], head)
     return records, head

@@ -16,7 +16,7 @@ from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.requests import Approval, OperatorRequest, Pause, RequestCommand
 from bridge.report.policy.rules import policy_hcl
 from bridge.runtime.processes import this_account
-from bridge.sources.kv.kind import read_document
+from bridge.sources.kv.kind import parse_kv_metadata
 from tests.support.builders import (
     desired_of,
     document,
@@ -65,12 +65,12 @@ def test_version_author_is_read_from_vault_metadata() -> None:
         "custom_metadata": {"created_by": "pipeline-7"},
         "versions": {"1": times, "2": {**times, "created_by": by}, "3": times},
     }
-    versions = read_document(raw).versions
+    versions = parse_kv_metadata(raw).versions
     assert versions[1].created_by == ()
     assert versions[2].created_by == (("actor", "ci"), ("client_id", "c"))
     assert versions[3].created_by == (("declared", "pipeline-7"),)  # of the current version alone
-    assert read_document({**raw, "custom_metadata": None}).versions[3].created_by == ()
-    both = read_document({**raw, "current_version": 2}).versions[2].created_by
+    assert parse_kv_metadata({**raw, "custom_metadata": None}).versions[3].created_by == ()
+    both = parse_kv_metadata({**raw, "current_version": 2}).versions[2].created_by
     assert both == (("actor", "ci"), ("client_id", "c"), ("declared", "pipeline-7"))
 
 

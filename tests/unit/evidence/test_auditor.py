@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 
 from bridge.errors import SwarmUnreachable, VaultUnreachable
-from bridge.evidence.auditor import Auditor, PendingEvidence, plan_while_unwritable
+from bridge.evidence.auditor import Auditor, PendingEvidence, plan_while_evidence_is_unwritable
 from bridge.evidence.chain import verify
 from bridge.evidence.reader import lines_of
-from bridge.evidence.records import Author
+from bridge.evidence.records import RecordAuthor
 from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.cycle.actions import CreateSecret, CredentialStep, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
@@ -68,7 +68,7 @@ class _Scene:
     def make(self, bridge: str = "manager-1", unwritten: PendingEvidence | None = None) -> Auditor:
         return Auditor(
             self.settings,
-            Author("default", bridge),
+            RecordAuthor("default", bridge),
             write_head=self.write_head,
             signer=self,
             log=self,
@@ -141,7 +141,7 @@ def test_each_action_is_recorded_and_the_head_is_written_once_per_cycle(scene: _
 def test_auditor_without_settings_does_nothing() -> None:
     auditor = Auditor(
         None,
-        Author("default", "b"),
+        RecordAuthor("default", "b"),
         write_head=lambda _: pytest.fail("it was written"),
         signer=None,
         log=None,
@@ -305,9 +305,9 @@ def test_write_error_stops_the_cycle_but_renewals_continue(scene: _Scene) -> Non
 
 
 def test_held_back_plan_is_retried_soon() -> None:
-    held = plan_while_unwritable(replace(ACTS, wake_at=NOW + 60), "why", NOW)
+    held = plan_while_evidence_is_unwritable(replace(ACTS, wake_at=NOW + 60), "why", NOW)
     assert held.wake_at == NOW + 5
-    assert plan_while_unwritable(held, "why", NOW).holds == held.holds
+    assert plan_while_evidence_is_unwritable(held, "why", NOW).holds == held.holds
 
 
 def test_signatures_after_some_records_and_after_some_time(tmp_path: Path) -> None:

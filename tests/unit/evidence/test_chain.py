@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.evidence.chain import SIGNATURE_ACT, Line, head_after, next_record, verify
+from bridge.evidence.chain import SIGNATURE_ACT, EvidenceLine, chain_head_after, next_record, verify
 from bridge.evidence.reader import RecordFilter, lines_of
 from bridge.model.stored.audit_head import AuditHead
 from tests.unit.evidence.chains import Record, chained
@@ -24,7 +24,7 @@ _BODIES = st.lists(
 )
 
 
-def lines(records: list[Record]) -> list[Line]:
+def lines(records: list[Record]) -> list[EvidenceLine]:
     """Return records as a file has them."""
     return list(lines_of("f", [json.dumps(record) for record in records]))
 
@@ -108,10 +108,12 @@ def test_truncated_line_is_no_fault_if_its_record_follows() -> None:
 
 def test_a_newer_record_than_the_head_is_noted() -> None:
     records, _ = chained([{"act": str(n)} for n in range(3)])
-    head = head_after(records[1], AuditHead())
+    head = chain_head_after(records[1], AuditHead())
     verdict = verify(lines(records), head)
     assert (verdict.faults, len(verdict.notes)) == ((), 1)
-    assert verify(lines(records), head_after(next_record({"act": "x"}, AuditHead()), head)).faults
+    assert verify(
+        lines(records), chain_head_after(next_record({"act": "x"}, AuditHead()), head)
+    ).faults
 
 
 @pytest.mark.parametrize(("answer", "signed"), [("", 2), ("no", 0)])
@@ -175,10 +177,10 @@ def branched(*, begins: str) -> tuple[list[Record], list[Record], AuditHead]:
     left, end = [], head
     for act in ("rolling", "converged", "good"):
         left.append(next_record({"act": act, "bridge": "a"}, end))
-        end = head_after(left[-1], end)
+        end = chain_head_after(left[-1], end)
     for act in (begins, "rolling"):
         records.append(next_record({"act": act, "bridge": "b"}, head))
-        head = head_after(records[-1], head)
+        head = chain_head_after(records[-1], head)
     return left, records, head
 
 

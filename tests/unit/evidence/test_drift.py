@@ -11,7 +11,7 @@ import pytest
 
 from bridge.evidence.drift import DriftRecorder
 from bridge.evidence.overlap import Overlap, overlaps_from_records
-from bridge.evidence.records import Author
+from bridge.evidence.records import RecordAuthor
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -44,7 +44,7 @@ class _Story:
 
     def __init__(self, *views: SwarmView, since: float | None = None) -> None:
         self.now = NOW
-        self.others = DriftRecorder(Author("default", "b"), lambda: self.now)
+        self.others = DriftRecorder(RecordAuthor("default", "b"), lambda: self.now)
         self.records: list[dict[str, Any]] = []
         self.former: SwarmView | None = None
         self.since = "" if since is None else timestamp(since)

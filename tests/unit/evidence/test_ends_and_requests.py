@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.records import Author, records_of_outcome
+from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.model.cycle.actions import Action, Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.world import World
@@ -39,7 +39,7 @@ OPERATOR = {"kind": "operator", **ALICE}
 
 def _record(action: Action, observed: World) -> dict[str, Any]:
     (record,) = records_of_outcome(
-        Outcome(action, Result.DONE), Author("default", "b"), observed, NOW
+        Outcome(action, Result.DONE), RecordAuthor("default", "b"), observed, NOW
     )
     return record
 

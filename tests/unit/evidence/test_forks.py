@@ -12,8 +12,8 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.evidence.auditor import Auditor, PendingEvidence
-from bridge.evidence.chain import Line, head_after, next_record, verify
-from bridge.evidence.records import Author
+from bridge.evidence.chain import EvidenceLine, chain_head_after, next_record, verify
+from bridge.evidence.records import RecordAuthor
 from bridge.model.configuration.settings import AuditSettings
 from bridge.model.cycle.world import World
 from bridge.model.stored.audit_head import AUDIT, AuditHead
@@ -39,7 +39,7 @@ def _rotation(version, day):
 
 
 def _head(records):
-    return head_after(records[-1], AuditHead()) if records else AuditHead()
+    return chain_head_after(records[-1], AuditHead()) if records else AuditHead()
 
 
 def _part(before, day, bodies, **fields):
@@ -51,7 +51,7 @@ def _part(before, day, bodies, **fields):
 
 
 def _verify(records, head, **options):
-    return verify([Line(f"f:{n}", each) for n, each in enumerate(records)], head, **options)
+    return verify([EvidenceLine(f"f:{n}", each) for n, each in enumerate(records)], head, **options)
 
 
 FIRST = _part([], 0, _rotation(1, 0))
@@ -167,7 +167,7 @@ class _Managers:
         self.day += 2
         auditor = Auditor(
             AuditSettings(str(self.folder / host)),
-            Author("default", host),
+            RecordAuthor("default", host),
             write_head=self.labels.update,
             signer=None,
             log=self.log,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.decide.credentials.stage import lease_action
-from bridge.evidence.invalidation import stuck_leases, validity_fields
+from bridge.evidence.invalidation import credential_validity_fields, leases_failing_revocation
 from bridge.model.cycle.actions import Annotate, CredentialStep, MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
@@ -27,11 +27,11 @@ def test_a_user_that_is_left_has_no_confirmed_end():
     world = leased_world([left], [service_of("api", "db_v1")], lookups)
     (version,) = world.swarm.versions
     plan = plan_of(DESIRED, world)
-    assert [stuck for stuck, _ in stuck_leases(plan, world, NOW)] == [version]
+    assert [stuck for stuck, _ in leases_failing_revocation(plan, world, NOW)] == [version]
 
     (issue,) = actions_of(plan, MintGeneration)
-    assert not validity_fields(issue, [version], world).get("invalid")
+    assert not credential_validity_fields(issue, [version], world).get("invalid")
     release = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "")
     mark = Annotate.for_version(version, reason=Reason.CREDENTIAL_ENDED, why="")
     for action in (release, mark):
-        assert validity_fields(action, [version], world) == {"unconfirmed": True}
+        assert credential_validity_fields(action, [version], world) == {"unconfirmed": True}

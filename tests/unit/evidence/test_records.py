@@ -8,7 +8,12 @@ from typing import Any
 
 import pytest
 
-from bridge.evidence.records import Author, is_recorded, new_request_records, records_of_outcome
+from bridge.evidence.records import (
+    RecordAuthor,
+    is_recorded,
+    new_request_records,
+    records_of_outcome,
+)
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -44,7 +49,7 @@ from tests.support.builders import (
     world_of,
 )
 
-AUTHOR = Author("default", "manager-1")
+AUTHOR = RecordAuthor("default", "manager-1")
 NOTE: dict[str, Any] = {
     "secret": "db",
     "secret_id": "id-db_v2",

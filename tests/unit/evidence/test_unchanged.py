@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import csv
 
-from bridge.evidence.records import Author, records_of_outcome
+from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.evidence.report import TABLE_COLUMNS, csv_of, row_of
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Outcome, Result
@@ -84,7 +84,7 @@ def second_version_is_good(*, unchanged):
 
 def test_the_record_good_dates_the_content_too():
     outcome, world = second_version_is_good(unchanged=True)
-    (body,) = records_of_outcome(outcome, Author("default", "host"), world, NOW)
+    (body,) = records_of_outcome(outcome, RecordAuthor("default", "host"), world, NOW)
     assert (body["act"], body["content_created"], body["unchanged"]) == ("good", created(1), True)
 
 

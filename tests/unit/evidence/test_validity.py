@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.evidence.histories import histories_of
-from bridge.evidence.invalidation import stuck_leases, validity_fields
+from bridge.evidence.invalidation import credential_validity_fields, leases_failing_revocation
 from bridge.evidence.reader import RecordFilter
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.reasons import Reason
@@ -127,7 +127,7 @@ EXPIRED = Life(started=NOW - 500, ends=NOW - 60, granted=60.0, renewed=True)
 
 
 def _fields(action, world):
-    return validity_fields(action, world.swarm.versions, world)
+    return credential_validity_fields(action, world.swarm.versions, world)
 
 
 def test_a_rollout_names_a_credential_that_was_lost_after_its_successor_was_issued():
@@ -149,7 +149,7 @@ def test_a_lease_that_outlives_its_expiry_is_a_failed_revocation():
     lookups = {"db_v1": GenerationView(NOW, EXPIRED, EXPIRED)}
     world = leased_world([one, generation_secret(2)], [service_of("api", "db_v2")], lookups)
     cached = replace(world, swarm=replace(world.swarm, as_of=NOW - 90))  # a quiet swarm is not read
-    stuck = stuck_leases(plan_of(DESIRED, world), cached, NOW)
+    stuck = leases_failing_revocation(plan_of(DESIRED, world), cached, NOW)
     assert [version.id for version, _ in stuck] == [one.id]
 
 

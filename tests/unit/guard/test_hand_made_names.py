@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.adoption import adoptable_for
+from bridge.decide.versions.adoption import adoptable_docker_secrets
 from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import FileFields
-from bridge.model.swarm.allowed import Allowance
-from bridge.operate.locate import hand_made_in_use
+from bridge.model.swarm.allowed import AllowedReferenceChanges
+from bridge.operate.locate import hand_made_secrets_in_use
 from tests.support.builders import (
     desired_of,
     document,
@@ -42,12 +42,12 @@ def test_all_agree_on_the_names_and_the_guard_allows_some(name, is_found, may_ad
     swarm = world_of(document(1), [docker_secret], [service]).swarm
     expected = [docker_secret] if is_found else []
     assert list(swarm.hand_made_versions(ENTRY)) == expected
-    assert hand_made_in_use(ENTRY, "", swarm) == expected
-    assert adoptable_for(ENTRY, "default", swarm, patterns=(), owners={}) == expected
+    assert hand_made_secrets_in_use(ENTRY, "", swarm) == expected
+    assert adoptable_docker_secrets(ENTRY, "default", swarm, patterns=(), owners={}) == expected
 
     rules = GuardRules(desired_of(secrets=[ENTRY]), max_versions=0)
     assert rules.may_adopt("db", docker_secret) == may_adopt
-    allowance = Allowance(
+    allowance = AllowedReferenceChanges(
         instance="default",
         secret=ENTRY,
         files=(FileFields(),),
@@ -59,5 +59,5 @@ def test_all_agree_on_the_names_and_the_guard_allows_some(name, is_found, may_ad
 
 def test_an_unused_leftover_that_the_guard_would_refuse_is_not_adopted():
     swarm = world_of(document(1), [unmanaged_secret("pw"), unmanaged_secret("pw_v1")]).swarm
-    found = adoptable_for(ENTRY, "default", swarm, patterns=(), owners={})
+    found = adoptable_docker_secrets(ENTRY, "default", swarm, patterns=(), owners={})
     assert [docker_secret.name for docker_secret in found] == ["pw"]

@@ -12,7 +12,7 @@ from bridge.guard.refusals import GuardRefusal, OutdatedObject
 from bridge.guard.requests import labels_in
 from bridge.guard.rules import GuardRules, check_saved_labels, inherited_labels, new_saved_labels
 from bridge.model.stored.alias import alias_labels, write_foreign_labels
-from bridge.model.stored.copies import LabelCopy, removed_versions, write_copy
+from bridge.model.stored.copies import LabelCopy, removed_versions, write_label_copy
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.versions.labels import ACCESSOR, COPY, FOREIGN_LABELS, INSTANCE, LEASE
 from tests.support.builders import desired_of, generation_secret, leased_world, secret_of, wanted
@@ -56,7 +56,7 @@ def test_an_alias_that_is_no_longer_configured_still_takes_labels():
 def test_a_lease_in_another_instances_copy_is_hidden_and_still_recognised():
     ours = generation_secret(1)
     copy = LabelCopy("id-theirs", "theirs", 1.0, {**ours.labels, INSTANCE: "other"})
-    labels = _shown({**OWN, INSTANCE: "other", COPY + copy.id: write_copy(copy)}, "default")
+    labels = _shown({**OWN, INSTANCE: "other", COPY + copy.id: write_label_copy(copy)}, "default")
     assert ours.labels[LEASE] not in json.dumps(labels)
     assert f'"{ours.labels[ACCESSOR]}\\"' not in json.dumps(labels)
     theirs = removed_versions([replace(ALIAS, labels=labels)], (), {})

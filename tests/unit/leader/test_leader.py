@@ -12,7 +12,7 @@ import pytest
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, SwarmUnreachable
 from bridge.leader.lease import LeaderLease, Leadership, read_lease_holder
 from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease_config_name
-from bridge.runtime.processes import has_exited, this_container, this_process
+from bridge.runtime.processes import has_exited, this_container, unique_id_of_this_process
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -203,7 +203,7 @@ def test_an_instance_that_differs_in_capital_letters_is_refused(rivals: Rivals) 
 def test_lease_of_an_exited_local_process_is_free(rivals: Rivals) -> None:
     process = subprocess.Popen(["sleep", "60"])
     try:
-        boot, namespace, _, _ = this_process().split("/")
+        boot, namespace, _, _ = unique_id_of_this_process().split("/")
         stat = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
         name = f"{boot}/{namespace}/{process.pid}/{stat[19]}"
         assert not has_exited(name)
@@ -256,8 +256,8 @@ def test_lease_from_before_a_container_restart_is_free(
     rivals: Rivals, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.leader.lease.this_container", lambda: CONTAINER)
-    boot, _, _, _ = this_process().split("/")
-    _held_by_another(rivals, container=CONTAINER, process=this_process())
+    boot, _, _, _ = unique_id_of_this_process().split("/")
+    _held_by_another(rivals, container=CONTAINER, process=unique_id_of_this_process())
     # that process runs next to ours in the container
     assert not rivals.lease().take_or_renew_if_due()
     _held_by_another(rivals, container=CONTAINER, process=f"{boot}/pid:[1]/1/5")
@@ -309,8 +309,8 @@ def test_process_elsewhere_is_not_known_to_have_exited(process: str) -> None:
 
 
 def test_own_process_has_not_exited() -> None:
-    assert this_process()
-    assert not has_exited(this_process())
+    assert unique_id_of_this_process()
+    assert not has_exited(unique_id_of_this_process())
 
 
 @pytest.mark.parametrize(

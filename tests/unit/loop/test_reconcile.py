@@ -12,10 +12,10 @@ from typing import Any, cast
 import pytest
 
 from bridge.config import Configuration
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.reuse.planner import IncrementalPlanner
-from bridge.evidence.chain import Line, verify
+from bridge.evidence.chain import EvidenceLine, verify
 from bridge.leader.lease import LeaderLease
 from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
@@ -143,7 +143,7 @@ def test_cycle_resolves_the_configuration_once(scene: _Scene) -> None:
     callers: list[str] = []
 
     def note(frame: FrameType, event: str, _argument: Any) -> None:
-        if event == "call" and frame.f_code is resolve.__code__:
+        if event == "call" and frame.f_code is resolve_trees_and_labels.__code__:
             callers.append(str(frame.f_back))
 
     sys.setprofile(note)
@@ -169,7 +169,7 @@ def test_evidence_head_matches_the_recorded_actions(
         return
     assert label is not None
     head = AuditHead.read(label)
-    assert verify([Line(str(n), r) for n, r in enumerate(records)], head).faults == ()
+    assert verify([EvidenceLine(str(n), r) for n, r in enumerate(records)], head).faults == ()
     acts = [record["act"] for record in records]
     assert [a for a in acts if a in ("mirrored", "rolling", "good")] == [
         "mirrored",
@@ -291,7 +291,7 @@ def test_full_decisions_are_spaced_by_their_cost(
     scene: _Scene, monkeypatch: pytest.MonkeyPatch, took: float, minutes: int
 ) -> None:
     scene.rest()
-    decide_all = IncrementalPlanner._decide_all  # noqa: SLF001 - no result shows a repeated decision
+    decide_all = IncrementalPlanner._decide_all_secrets  # noqa: SLF001 - no result shows a repeated decision
     times: list[float] = []
 
     def decide_slowly(*arguments: Any) -> None:
@@ -299,7 +299,7 @@ def test_full_decisions_are_spaced_by_their_cost(
         scene.clock.now += took
         decide_all(*arguments)
 
-    monkeypatch.setattr(IncrementalPlanner, "_decide_all", decide_slowly)
+    monkeypatch.setattr(IncrementalPlanner, "_decide_all_secrets", decide_slowly)
     for _ in range(13 * minutes + 10):
         scene.clock.now += INTERVAL
         scene.bridge.step()
@@ -321,9 +321,9 @@ def test_only_an_idle_leader_defers_a_decision_and_only_once(
     else:
         scene.rest()
     waited: list[float] = []
-    monkeypatch.setattr("bridge.loop.watch.first_read_timeout", lambda *_: 1000.0)
+    monkeypatch.setattr("bridge.loop.watch.seconds_to_wait_for_unread_paths", lambda *_: 1000.0)
     monkeypatch.setattr("bridge.loop.watch.Observer.wait_for_vault", waited.append)
-    scene.bridge.defer_next_decision(timeout)
+    scene.bridge.let_next_cycle_wait_for_vault(timeout)
     scene.step()
     scene.step()
     assert waited == waits

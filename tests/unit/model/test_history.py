@@ -5,7 +5,7 @@ import pytest
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.stored.history import RolloutAttempt, Span, VersionHistory
+from bridge.model.stored.history import RolloutAttempt, TimeSpan, VersionHistory
 from bridge.model.stored.marks import (
     BlockedRollout,
     Quarantine,
@@ -76,8 +76,8 @@ def test_setbacks_are_quarantines_and_then_blocks():
     ("labels", "expected"),
     [
         ({}, None),
-        (rollout("a"), Span(NOW - 60, None)),
-        (rollout("a") | rollout("b", at=END) | {GOOD: END}, Span(NOW - 60, NOW)),
+        (rollout("a"), TimeSpan(NOW - 60, None)),
+        (rollout("a") | rollout("b", at=END) | {GOOD: END}, TimeSpan(NOW - 60, NOW)),
         (rollout("a", at=END) | {GOOD: START}, None),
     ],
 )
@@ -119,4 +119,9 @@ def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expe
 )
 def test_a_write_names_its_transition(reason, put, expected):
     write = note(reason, put)
-    assert (write.log_event, write.service_id, write.quarantine_count, write.durations) == expected
+    assert (
+        write.log_event,
+        write.service_id,
+        write.quarantine_count,
+        write.completed_rollout_seconds,
+    ) == expected

@@ -6,7 +6,7 @@ from dataclasses import replace
 from unittest.mock import Mock
 
 from bridge.decide.context import Context
-from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.docker_secret import DockerSecret
@@ -68,16 +68,16 @@ def inputs_of(secret, paths):
 
 def test_another_setting_or_an_earlier_time_changes_everything():
     inputs = inputs_of(wanted("db"), {})
-    assert not needs_full_decision(inputs, replace(inputs, now=NOW + 1))
-    assert needs_full_decision(inputs, replace(inputs, now=NOW - 1))
+    assert not must_decide_all_secrets(inputs, replace(inputs, now=NOW + 1))
+    assert must_decide_all_secrets(inputs, replace(inputs, now=NOW - 1))
     limited = replace(inputs.desired, max_services=1)
-    assert needs_full_decision(inputs, replace(inputs, desired=limited))
+    assert must_decide_all_secrets(inputs, replace(inputs, desired=limited))
 
 
 def test_a_write_to_rotate_on_concerns_the_secret():
     secret = replace(wanted("db"), lease=LeaseRules(rotate_on=OTHER))
     before, after = (inputs_of(secret, {OTHER: document(version)}) for version in (1, 2))
-    assert secret_key("db") in set(changed_input_keys(before, after))
+    assert secret_key("db") in set(keys_of_changed_inputs(before, after))
 
 
 def test_the_secrets_of_one_path_are_judged_once_for_all_of_them():

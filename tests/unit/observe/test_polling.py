@@ -11,7 +11,7 @@ from bridge.model.reasons import Reason
 from bridge.model.vault.folder import ReadUnit
 from bridge.observe.vault.pace import HALF_LIFE, PollLoad, Throttle, poll_periods_for
 from bridge.observe.vault.schedule import VaultSchedule
-from bridge.observe.vault.trigger import PendingTriggerWrites, TriggerWrites, sources_named_by
+from bridge.observe.vault.trigger import PendingTriggerWrites, WritesToTriggerPath, sources_named_by
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
@@ -153,7 +153,7 @@ def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
     polled = Polled(50, interval=300.0)
     polled.watcher.read_within(polled.paths[:-1], 0.0)
     polled.now += 1
-    writes = TriggerWrites("", frozenset([str(polled.paths[-1])]), everything=False)
+    writes = WritesToTriggerPath("", frozenset([str(polled.paths[-1])]), everything=False)
     polled.watcher._schedule_triggered_reads(writes)  # noqa: SLF001
     assert polled.run(1)[0] == polled.paths[-1]
 
@@ -161,7 +161,9 @@ def test_a_path_that_the_trigger_names_overtakes_all_waiting_reads():
 def test_a_trigger_is_answered_only_once_its_paths_were_read_after_it():
     polled = Polled(3, interval=300.0)
     polled.now += 1
-    writes = TriggerWrites(created(5), frozenset(map(str, polled.paths[:2])), everything=False)
+    writes = WritesToTriggerPath(
+        created(5), frozenset(map(str, polled.paths[:2])), everything=False
+    )
     polled.watcher._schedule_triggered_reads(writes)  # noqa: SLF001
     assert polled.watcher.view().triggered == ""
     polled.run(1)

@@ -65,7 +65,7 @@ def _swarm(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(daemon_client, "read_swarm_view", lambda *_, **__: SWARM)
     monkeypatch.setattr(daemon_client, "CONFIRMATION_DELAY", 0.0)
     # Bridges of tests that run at the same time on this machine have other addresses.
-    monkeypatch.setattr(endpoint, "_address", lambda name: f"\0{name}-{os.getpid()}")
+    monkeypatch.setattr(endpoint, "_socket_address", lambda name: f"\0{name}-{os.getpid()}")
 
 
 @contextmanager

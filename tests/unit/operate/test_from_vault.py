@@ -13,7 +13,7 @@ from bridge.model.stored.requests import NEXT_GENERATION
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
-from bridge.operate.from_vault import RequestOrigin, VaultOperator
+from bridge.operate.from_vault import OperatorForVaultRequests, RequestOrigin
 from bridge.operate.requests import RequestRefused
 from bridge.report.status.requests import request_lines
 from bridge.sources.kv.source import KvPath
@@ -213,7 +213,7 @@ def test_the_next_generation_is_approved_only_if_it_was_requested_before(asked_f
     rotate = KvDocument("", 1, {1: KvVersion(timestamp(NOW - (9 if asked_first else 1)))})
     origin = RequestOrigin(by="", written=timestamp(NOW - 5), read_versions=lambda _: rotate)
     view = leased_world([generation_secret(1)]).swarm
-    operator = VaultOperator(None, desired, view, origin, lambda: NOW)
+    operator = OperatorForVaultRequests(None, desired, view, origin, lambda: NOW)
     request = operator.parse_request(
         {"command": "approve", "secret": "db", "outside_windows": True}
     )

@@ -3,8 +3,8 @@
 import pytest
 
 from bridge.model.stored.vault_reads import READ, VaultRead
-from bridge.operate.fresh_read import serve_pending_reads
-from bridge.servers.label_writes import write_state
+from bridge.operate.fresh_read import answer_requests_to_read_vault
+from bridge.servers.label_writes import write_state_config_labels
 from tests.support.quick_service import QuickService
 
 
@@ -12,14 +12,14 @@ from tests.support.quick_service import QuickService
 def test_the_leader_answers_only_a_read_that_is_still_wanted(is_withdrawn):
     scene = QuickService()
     question = VaultRead(secrets=("db",), at=scene.clock.text)
-    write_state(scene.swarm, "default", {f"{READ}1": question.write()}, {})
+    write_state_config_labels(scene.swarm, "default", {f"{READ}1": question.write()}, {})
     world = scene.look_at_all()
 
     def slow_read(path):
         if is_withdrawn:
-            write_state(scene.swarm, "default", {}, {f"{READ}1": None})
+            write_state_config_labels(scene.swarm, "default", {}, {f"{READ}1": None})
         return world.vault.result_for(path)
 
-    serve_pending_reads(scene.swarm, scene.desired, world, slow_read, scene.clock)
+    answer_requests_to_read_vault(scene.swarm, scene.desired, world, slow_read, scene.clock)
     answered = [read.answer is not None for read in scene.look().reads.values()]
     assert answered == ([] if is_withdrawn else [True])

@@ -21,7 +21,7 @@ from bridge.publish.notifications import (
     DeliveryQueue,
     NotificationSink,
 )
-from bridge.runtime.counters import Counters, Delivery
+from bridge.runtime.counters import Counters, NotificationOutcome
 from tests.unit.report.notifications.routing_scenes import FINE, NOWHERE, failed
 
 CANARY = "canary-of-a-url"
@@ -56,7 +56,7 @@ class _Service:
 
 class _Couriers:
     def __init__(self) -> None:
-        self.log, self.counts, self.service = _Log(), Counters(Delivery), _Service()
+        self.log, self.counts, self.service = _Log(), Counters(NotificationOutcome), _Service()
         pauses = tenacity.wait_none()
         self.courier = DeliveryQueue(RECEIVER, self.counts, self.log, self.service, pauses)
 
@@ -84,10 +84,10 @@ def test_a_message_is_tried_again_until_it_is_accepted_and_logged_once(couriers:
     couriers.finish()
     assert couriers.service.tried == ["one", "one", "one", "two"]
     assert couriers.counts.counts() == {
-        Delivery.DELIVERED: 2,
-        Delivery.FAILED: 2,
-        Delivery.GIVEN_UP: 0,
-        Delivery.DROPPED: 0,
+        NotificationOutcome.DELIVERED: 2,
+        NotificationOutcome.FAILED: 2,
+        NotificationOutcome.GIVEN_UP: 0,
+        NotificationOutcome.DROPPED: 0,
     }
     assert [event for event, _ in couriers.log.lines] == [
         "notification_failed",
@@ -102,7 +102,7 @@ def test_unexpected_error_drops_one_message_and_is_not_quoted(couriers: _Courier
     couriers.post("two")
     couriers.finish()
     assert couriers.service.tried == ["one", "two"]
-    assert couriers.counts.counts()[Delivery.GIVEN_UP] == 1
+    assert couriers.counts.counts()[NotificationOutcome.GIVEN_UP] == 1
     assert "ValueError at " in couriers.log.lines[0][1]["message"]
     assert CANARY not in repr(couriers.log.lines)
 
@@ -112,7 +112,7 @@ def test_queue_is_bounded(couriers: _Couriers) -> None:
     couriers.service.begun.get()
     for number in range(MAX_QUEUED_MESSAGES + 3):
         couriers.post(f"{number}")
-    assert couriers.counts.counts()[Delivery.DROPPED] == 3
+    assert couriers.counts.counts()[NotificationOutcome.DROPPED] == 3
     assert [event for event, _ in couriers.log.lines] == ["notifications_dropped"]
     for _ in range(MAX_QUEUED_MESSAGES + 1):
         couriers.service.outcomes.put(None)
@@ -127,7 +127,7 @@ def test_shutdown_does_not_wait_for_a_hanging_delivery() -> None:
     couriers.service.outcomes.put(NotDelivered("it is given up then"))
     couriers.courier.wait(60)
     assert couriers.service.tried == ["one"]
-    assert couriers.counts.counts()[Delivery.GIVEN_UP] == 1
+    assert couriers.counts.counts()[NotificationOutcome.GIVEN_UP] == 1
 
 
 def _configuration(folder: Path, *urls: str) -> Configuration:
@@ -154,7 +154,7 @@ def test_receivers_are_independent_and_a_reload_repeats_nothing(
     def report(at: float, **fields: Any) -> CycleReport:
         return CycleReport(at=at, took=0.1, world=NOWHERE, **fields)
 
-    sink = NotificationSink(_Log(), Counters(Delivery), deliver)
+    sink = NotificationSink(_Log(), Counters(NotificationOutcome), deliver)
     sink.configure(_configuration(tmp_path, "hangs", "one"))
     sink.publish(report(1.0, plan=FINE))
     sink.publish(report(2.0, plan=failed("db")))
@@ -177,7 +177,7 @@ def test_receivers_are_independent_and_a_reload_repeats_nothing(
 
 def test_without_notify_there_is_no_thread(tmp_path: Path) -> None:
     before = threading.active_count()
-    sink = NotificationSink(_Log(), Counters(Delivery))
+    sink = NotificationSink(_Log(), Counters(NotificationOutcome))
     sink.configure(_configuration(tmp_path))
     sink.publish(CycleReport(at=1.0, took=0.1, world=NOWHERE, plan=FINE))
     assert threading.active_count() == before
@@ -187,7 +187,7 @@ def test_without_notify_there_is_no_thread(tmp_path: Path) -> None:
 def test_message_queued_for_an_hour_is_tried_once() -> None:
     """After an outage of days, a receiver gets the new messages rather than the old ones."""
     now = [0.0]
-    counts, service = Counters(Delivery), _Service()
+    counts, service = Counters(NotificationOutcome), _Service()
     pauses = tenacity.wait_none()
     courier = DeliveryQueue(RECEIVER, counts, _Log(), service, pauses, clock=lambda: now[0])
     for title in ("first", "second"):
@@ -201,4 +201,4 @@ def test_message_queued_for_an_hour_is_tried_once() -> None:
     courier.wait(60)
     assert service.tried == ["first", "second", "third", "third"]
     totals = counts.counts()
-    assert (totals[Delivery.GIVEN_UP], totals[Delivery.DELIVERED]) == (2, 1)
+    assert (totals[NotificationOutcome.GIVEN_UP], totals[NotificationOutcome.DELIVERED]) == (2, 1)

@@ -12,7 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.publish.notifications import DeliveryQueue
 from bridge.report.notifications.messages import event_message
 from bridge.runtime import logs
-from bridge.runtime.counters import Counters, Delivery
+from bridge.runtime.counters import Counters, NotificationOutcome
 from bridge.servers.receiver import send, url_warnings
 from tests.support.inbox import WebInbox
 from tests.unit.report.notifications.routing_scenes import FINE, Watched, failed, held
@@ -80,7 +80,7 @@ def test_a_rejected_message_does_not_block_the_queue(inbox, tmp_path):
     inbox.accepts = lambda body: len(body) < 1000 and b"never" not in body
     (tmp_path / "url").write_text(f"json://{inbox.address}/")
     courier = DeliveryQueue(
-        Receiver(url_file=str(tmp_path / "url")), Counters(Delivery), logs.logger()
+        Receiver(url_file=str(tmp_path / "url")), Counters(NotificationOutcome), logs.logger()
     )
     for title in ("never", "long"):
         courier.enqueue(Message(Topic.FAILED, title, "x" * 2000))

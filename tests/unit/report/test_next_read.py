@@ -10,7 +10,7 @@ import pytest
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.next_read import with_next_read
+from bridge.report.vault_status.next_read import with_time_of_next_vault_read
 from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
@@ -39,7 +39,7 @@ def verdict_on(version, *, after, period=30, **changes):
     )
     wanted = Version(version, created(version))
     goal = WaitGoal(str(PATH), wanted, wanted)
-    return with_next_read(
+    return with_time_of_next_vault_read(
         wait_verdicts(goal, instance)["db"], goal, instance, "db", started=WRITTEN
     )
 

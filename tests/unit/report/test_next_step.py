@@ -18,7 +18,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
 from bridge.report.status.messages import message_and_step_lines
-from bridge.report.status.table import lease_lines, unchecked_lines
+from bridge.report.status.table import lease_lines, unchecked_credential_lines
 from bridge.report.vault_status.advice import to_do
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.projection import build_status_documents
@@ -183,7 +183,7 @@ def test_an_unchecked_credential_gets_a_step_only_if_there_is_no_other(state):
     (condition,) = plan_of(LEASED, leased_world([generation_secret(1)], [API])).conditions
     reason = Reason.UP_TO_DATE if state == State.SYNCED else Reason.PAUSED
     condition = replace(condition, state=state, reason=reason, unchecked=UncheckedCause.NO_PASSWORD)
-    message, *steps = unchecked_lines([condition])
+    message, *steps = unchecked_credential_lines([condition])
     assert "unchecked" in message
     assert bool(steps) == (state == State.SYNCED)
     assert ("reason=rotate" in to_do(condition, LEASED.secrets[0], None)) == bool(steps)

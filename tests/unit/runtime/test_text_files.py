@@ -7,7 +7,7 @@ from pathlib import Path
 import certifi
 import pytest
 
-from bridge.runtime.text_files import NotText, pem_path, read_lines, read_text
+from bridge.runtime.text_files import NotText, path_loadable_by_openssl, read_lines, read_text
 
 ENCODINGS = ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"]
 
@@ -42,5 +42,5 @@ def test_openssl_loads_a_ca_in_any_encoding_and_sees_it_change(tmp_path, encodin
     file = tmp_path / "ca.pem"
     for count in (1, 2):
         file.write_text("\n".join(certificates[:count]), encoding=encoding, newline="\r\n")
-        context = ssl.create_default_context(cafile=pem_path(str(file)))
+        context = ssl.create_default_context(cafile=path_loadable_by_openssl(str(file)))
         assert len(context.get_ca_certs()) == count

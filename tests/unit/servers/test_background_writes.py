@@ -53,7 +53,7 @@ def answer(monkeypatch):
 def test_only_a_conflicting_action_waits(answer, running, other, waits):
     writes, woken = background.BackgroundWrites(Mock()), threading.Event()
     with writes.enabled(woken.set):
-        with pytest.raises(background.StillRunning):
+        with pytest.raises(background.WriteStillRunning):
             writes.run(running, answer.wait, str)
         assert writes.blocks(other) == waits
         assert list(writes.finished()) == []
@@ -67,7 +67,7 @@ def test_only_a_conflicting_action_waits(answer, running, other, waits):
 def test_the_leaders_lease_is_kept_while_an_irreversible_write_may_land(answer, running, kept):
     cancellation = Cancellation()
     writes = background.BackgroundWrites(Mock(), cancellation)
-    with writes.enabled(lambda: None), pytest.raises(background.StillRunning):
+    with writes.enabled(lambda: None), pytest.raises(background.WriteStillRunning):
         writes.run(running, answer.wait, str)
     assert cancellation.has_abandoned_write == kept
 
@@ -75,7 +75,7 @@ def test_the_leaders_lease_is_kept_while_an_irreversible_write_may_land(answer, 
 def test_a_rotation_from_before_a_change_of_leader_still_blocks(answer):
     writes, woken = background.BackgroundWrites(Mock()), threading.Event()
     with writes.enabled(woken.set):
-        with pytest.raises(background.StillRunning):
+        with pytest.raises(background.WriteStillRunning):
             writes.run(ROTATE, answer.wait, str)
         writes.drop_results()
         assert writes.blocks(ROTATE)
@@ -91,7 +91,7 @@ def test_a_write_is_not_sent_if_leadership_is_lost_during_its_login(answer, tmp_
         writes = background.BackgroundWrites(vault, leads=lambda: not answer.is_set())
         woken = threading.Event()
         with writes.enabled(woken.set):
-            with pytest.raises(background.StillRunning):
+            with pytest.raises(background.WriteStillRunning):
                 writes.run(SHORTEN, partial(writes.session.leases.shorten, "a/1", 1), str)
             answer.set()
             assert woken.wait(60)

@@ -25,7 +25,7 @@ class Scene:
 
     def __init__(self) -> None:
         self.clock = Clock()
-        self.rechecks = rechecks.Rechecks(self.clock)
+        self.rechecks = rechecks.PeriodicLoginChecks(self.clock)
         self.answers: list[str | VaultRefused] = []
         self.worked_before: list[bool] = []
         (self.version,) = leased_world([generation_secret(1)]).swarm.versions
@@ -103,7 +103,7 @@ def test_a_login_is_unchecked_while_tries_prove_nothing(scene: Scene) -> None:
 
 
 def test_another_process_has_no_password(scene: Scene) -> None:
-    restarted = rechecks.Rechecks()
+    restarted = rechecks.PeriodicLoginChecks()
     assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_BRIDGE}
     restarted.keeps_running = True
     assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_PASSWORD}

@@ -13,7 +13,7 @@ from bridge.model.reporting.findings import Level
 from bridge.model.versions.documents import NEVER_ROTATED
 from bridge.servers.vault.static import StaticRoleClient
 from bridge.sources.database.kind import check_revocation
-from bridge.sources.static.kind import check_static
+from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, desired_of, leased
 
@@ -31,7 +31,7 @@ def test_the_password_of_a_role_that_was_never_rotated_is_not_mirrored():
     with pytest.raises(VaultRefused, match="vault write -f database/rotate-role/a"):
         client.password(ALONE, "a")
     desired = desired_of(secrets=[replace(leased(), source=ALONE)])
-    assert next(check_static(ALONE, document, desired)).level == Level.ERROR
+    assert next(check_static_roles(ALONE, document, desired)).level == Level.ERROR
 
 
 def test_an_answer_without_a_role_is_not_a_role_that_was_never_rotated():

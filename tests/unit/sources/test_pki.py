@@ -17,7 +17,7 @@ from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
 from bridge.sources.pki import chain, keystore, requests
-from bridge.sources.pki.requests import read_issuer
+from bridge.sources.pki.requests import parse_issuer_pem
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
 
@@ -28,7 +28,7 @@ def test_the_expiry_of_an_issuer_is_read_in_both_notations(year: int) -> None:
     builder = x509.CertificateBuilder(name, name, key.public_key(), 7)
     builder = builder.not_valid_before(expiry.replace(year=1990)).not_valid_after(expiry)
     certificate = builder.sign(key, hashes.SHA256())
-    issuer = read_issuer(certificate.public_bytes(serialization.Encoding.PEM).decode())
+    issuer = parse_issuer_pem(certificate.public_bytes(serialization.Encoding.PEM).decode())
     assert issuer.expires == expiry.timestamp()
     assert issuer.issuer == certificate.fingerprint(hashes.SHA256()).hex()
 
@@ -82,7 +82,7 @@ def test_an_expired_root_is_ignored_if_it_was_reissued() -> None:
     signer = _authority("signer", "root", 2040)
     old, new = _authority("root", "root", 2010), _authority("root", "root", 2030)
     for others in ([signer, old, new], [new, old]):
-        assert chain.longest_lived_path(signer, others) == (signer, new)
+        assert chain.longest_lived_path_to_root(signer, others) == (signer, new)
 
 
 @pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-16"), b" a b \n\n"])

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reporting.findings import Level
-from bridge.servers.vault.user_locations import user_location_of
+from bridge.servers.vault.user_locations import where_role_keeps_database_users
 from bridge.sources.database.kind import check_revocation
-from bridge.sources.database.statements import check_user_location
+from bridge.sources.database.statements import check_mongodb_revocation_database
 from tests.support.builders import ROLE
 
 DROP = "DROP USER '{{name}}'@'%'; KILL USER '{{name}}'"
@@ -49,4 +49,13 @@ def test_a_role_that_drops_definers(granted, revocation, levels):
 )
 def test_a_role_of_mongodb_that_drops_users_elsewhere(creation, revocation, misses):
     role = {"db_name": "c", "creation_statements": [creation], "revocation_statements": revocation}
-    assert bool(list(check_user_location(ROLE, user_location_of(role), "secrets.db"))) == misses
+    assert (
+        bool(
+            list(
+                check_mongodb_revocation_database(
+                    ROLE, where_role_keeps_database_users(role), "secrets.db"
+                )
+            )
+        )
+        == misses
+    )

@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.admitting.case import AdmissionInput, is_unapproved
+from bridge.decide.rollout.admitting.case import AdmissionInput, counts_towards_max_services
 from bridge.decide.rollout.admitting.gates import ADMISSION_GATES
 from bridge.decide.rollout.admitting.rules import ADMISSION_RULES
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.joint_retries import hold_joint_retries
+from bridge.decide.rollout.situations.joint_retries import hold_to_retry_secrets_together
 from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
@@ -32,8 +32,8 @@ def admit_changes(
     """Put the changes that each service may get now into its ``ready`` list, and hold the rest."""
     others = {rollout.service.id: rollout for rollout in rollouts}
     failing = _newly_failed_versions(rollouts)
-    unjudged = _stopped_without_verdict(rollouts, context)
-    unapproved = _count_unapproved(rollouts, context)
+    unjudged = _versions_awaiting_verdict(rollouts, context)
+    unapproved = _count_services_needing_approval(rollouts, context)
     for rollout in rollouts:
         if rollout.status.phase == Phase.UNKNOWN:
             continue  # after an inconsistent read, ``assess_service`` has held everything
@@ -64,7 +64,7 @@ def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]
     return failing
 
 
-def _stopped_without_verdict(
+def _versions_awaiting_verdict(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> dict[str, str]:
     """Return the versions whose verdict must wait for the next cycle.
@@ -97,7 +97,7 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
     return due
 
 
-def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> int:
+def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Return how many services need approval if their number exceeds ``max_services``.
 
     Also set ``counts_towards_limits`` on each of them.
@@ -110,7 +110,7 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
             continue  # no task of a job is restarted
         # A rollback or repair in between must not bring the count below the limit.
         changes = (binding.postponed or binding for binding in rollout.bindings.values())
-        if any(is_unapproved(binding, context) for binding in changes):
+        if any(counts_towards_max_services(binding, context) for binding in changes):
             rollout.counts_towards_limits = True
             count += 1
     return count
@@ -118,19 +118,19 @@ def _count_unapproved(rollouts: Sequence[ServiceRollout], context: Context) -> i
 
 def _apply_gates_and_rules(case: AdmissionInput) -> None:
     rollout, context = case.rollout, case.context
-    rollout.defer_changes(_gate_holds(case))
+    rollout.defer_changes(_holds_from_gates(case))
     for rule in ADMISSION_RULES:
         if rollout.ready:
             rollout.defer_changes(rule(case))
-    rollout.defer_changes(hold_joint_retries(rollout))
+    rollout.defer_changes(hold_to_retry_secrets_together(rollout))
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
     if next_window_opening(context.rollout.windows, context.now) is not None:
         for binding in rollout.ready:
-            rollout.add_override_notice(binding, "rollout.windows is closed")
+            rollout.add_notice_if_expiry_overrides_hold(binding, "rollout.windows is closed")
 
 
-def _gate_holds(case: AdmissionInput) -> Iterator[Hold]:
+def _holds_from_gates(case: AdmissionInput) -> Iterator[Hold]:
     """Check each of the service's pending changes against the gates, and yield its first hold."""
     for binding in case.rollout.ready:
         for gate in ADMISSION_GATES:

@@ -44,11 +44,13 @@ def exceeds_max_services(case: AdmissionInput, binding: Binding) -> bool:
     """Return whether a change needs approval, since more than ``max_services`` would be rolled."""
     limit = case.context.desired.max_services
     return (
-        limit is not None and case.unapproved_count > limit and is_unapproved(binding, case.context)
+        limit is not None
+        and case.unapproved_count > limit
+        and counts_towards_max_services(binding, case.context)
     )
 
 
-def is_unapproved(binding: Binding, context: Context) -> bool:
+def counts_towards_max_services(binding: Binding, context: Context) -> bool:
     """Return whether a change counts towards ``max_services``.
 
     It does if its version is a candidate that is not approved, and whose rollout has not begun.

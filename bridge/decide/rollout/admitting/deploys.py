@@ -11,10 +11,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.judging.records import has_lost_wanted_version, record_blocked_starts
+from bridge.decide.rollout.judging.records import (
+    record_that_deploys_interrupt_starts,
+    was_rollout_of_wanted_version_undone,
+)
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.outlook import RolloutOutlook, is_blocked, outlook_of
-from bridge.decide.services.trials import can_be_proved_only_via_alias, deploys_block_start
+from bridge.decide.rollout.situations.outlook import (
+    RolloutOutlook,
+    are_new_tasks_unable_to_start,
+    outlook_of,
+)
+from bridge.decide.services.trials import (
+    can_be_proved_only_via_alias,
+    do_deploys_keep_tasks_from_starting,
+)
 from bridge.decide.versions.aliases import AliasState, services_using_aliases
 from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
@@ -33,23 +43,25 @@ def coordinate_alias_switch(
     """
     on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
     back_on_alias = [
-        rollout for rollout in on_alias if has_lost_wanted_version(rollout.bindings[name])
+        rollout
+        for rollout in on_alias
+        if was_rollout_of_wanted_version_undone(rollout.bindings[name])
     ]
     if not back_on_alias:
         return
     # A skipped service may name only an alias whose bytes stay the same, and can keep that one.
     on_outdated_alias = _services_on_outdated_alias(on_alias, aliases)
-    if _can_switch(name, aliases, on_outdated_alias):
+    if _can_switch_alias(name, aliases, on_outdated_alias):
         for rollout in on_outdated_alias:
             _prioritise_leaving_alias(rollout, name)
         return
-    waiting = _services_awaiting_switch(name, aliases, back_on_alias, users)
+    waiting = _services_awaiting_alias_switch(name, aliases, back_on_alias, users)
     others = [rollout for rollout in users if rollout not in waiting]
     for rollout in waiting:
-        _hold_on_alias(rollout, name, others)
+        _keep_service_on_alias(rollout, name, others)
 
 
-def _services_awaiting_switch(
+def _services_awaiting_alias_switch(
     name: str,
     aliases: AliasState,
     back_on_alias: Sequence[ServiceRollout],
@@ -57,14 +69,16 @@ def _services_awaiting_switch(
 ) -> list[ServiceRollout]:
     """Return the services that a deploy sent back to the alias, and that stay there for now."""
     waiting = [rollout for rollout in back_on_alias if _may_stay_on_alias(rollout, name, aliases)]
-    if any(_blocks_switch(rollout, name, aliases) for rollout in users):
+    if any(_blocks_alias_switch(rollout, name, aliases) for rollout in users):
         # The switch may never come, so no service waits for it on the former value (I8). The
         # exception is a service whose new tasks deploys replace before they are up.
-        waiting = [rollout for rollout in waiting if _deploys_block_start(rollout, name)]
+        waiting = [
+            rollout for rollout in waiting if _do_deploys_keep_tasks_from_starting(rollout, name)
+        ]
     return waiting
 
 
-def _blocks_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
+def _blocks_alias_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
     """Return whether this service delays the alias switch, as its tasks fail or cannot start."""
     binding = rollout.bindings[name]
     if any(
@@ -81,14 +95,16 @@ def _blocks_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> b
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    if is_blocked(rollout, name):
+    if are_new_tasks_unable_to_start(rollout, name):
         return True
     return rollout.context.swarm.why_unschedulable(rollout.service) is not None
 
 
-def _deploys_block_start(rollout: ServiceRollout, name: str) -> bool:
+def _do_deploys_keep_tasks_from_starting(rollout: ServiceRollout, name: str) -> bool:
     wanted = rollout.bindings[name].wanted
-    return wanted is not None and deploys_block_start(rollout.service, wanted, rollout.context)
+    return wanted is not None and do_deploys_keep_tasks_from_starting(
+        rollout.service, wanted, rollout.context
+    )
 
 
 def _services_on_outdated_alias(
@@ -103,7 +119,7 @@ def _has_admitted_change(rollout: ServiceRollout, name: str) -> bool:
     return any(binding.name == name for binding in rollout.ready)
 
 
-def _can_switch(name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]) -> bool:
+def _can_switch_alias(name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]) -> bool:
     if aliases.due is None or aliases.lacking or not on_alias:
         return False
     return all(
@@ -144,7 +160,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
     if wanted == aliases.due:
         return not aliases.lacking
     if can_be_proved_only_via_alias(rollout.service, wanted, rollout.context):
-        return rollout.context.now < _deploys_presumed_stopped_at(rollout)
+        return rollout.context.now < _time_when_deploys_count_as_over(rollout)
     # Without a finished rollout, it must prove the version first.
     return not wanted.is_rollout_complete and wanted.finished_rollout_to(rollout.service.id)
 
@@ -160,7 +176,7 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
     return is_exempt_from(Gate.ALIAS_SWITCH, binding)
 
 
-def _deploys_presumed_stopped_at(rollout: ServiceRollout) -> float:
+def _time_when_deploys_count_as_over(rollout: ServiceRollout) -> float:
     """Return the time from which the bridge assumes that no further deploy of the service follows.
 
     That is ``rollout.timeout`` after the service's spec was last written.
@@ -168,19 +184,21 @@ def _deploys_presumed_stopped_at(rollout: ServiceRollout) -> float:
     return rollout.service.written + rollout.context.rollout.timeout
 
 
-def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]) -> None:
+def _keep_service_on_alias(
+    rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
+) -> None:
     binding = rollout.bindings[name]
-    if binding.wanted and _deploys_block_start(rollout, name):
-        record_blocked_starts(rollout, binding.wanted)
+    if binding.wanted and _do_deploys_keep_tasks_from_starting(rollout, name):
+        record_that_deploys_interrupt_starts(rollout, binding.wanted)
         holds = (hold for other in others for hold in other.holds if hold.secret == name)
         if any(hold.reason == Reason.WAITING_FOR_WAVE for hold in holds):
-            until = _deploys_presumed_stopped_at(rollout)
+            until = _time_when_deploys_count_as_over(rollout)
             message = "deploys replace its new tasks before they are up, so it stays on the alias"
             rollout.defer_changes(
                 [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
             )
             return
-    stuck = _blocking_services(rollout, name, others)
+    stuck = _services_blocking_alias_switch(rollout, name, others)
     message = "a deploy sent it back to the alias; it leaves that together with all others"
     if stuck:
         message += f", which waits for {', '.join(stuck)}"
@@ -188,7 +206,7 @@ def _hold_on_alias(rollout: ServiceRollout, name: str, others: Sequence[ServiceR
     rollout.defer_changes([binding.make_hold(reason, message, waits=not stuck)])
 
 
-def _blocking_services(
+def _services_blocking_alias_switch(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
 ) -> list[str]:
     """Return the names of the services that block the alias switch until an operator acts."""

@@ -13,21 +13,27 @@ from bridge.decide.rollout.admitting.case import (
 )
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.damage import SpecDamage, has_failure_loop_to_report
-from bridge.decide.rollout.binding.restored_files import steps_for_restored_file
+from bridge.decide.rollout.binding.restored_files import steps_when_deploys_remove_secret
 from bridge.decide.rollout.binding.rollback import may_fail_on_any_version
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import (
+    hash_of_task_start_conditions,
     is_retry_of_blocked_rollout,
-    unblocking_fingerprint,
 )
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.failed_release import failed_release_hold, failed_release_of
-from bridge.decide.rollout.situations.jobs import job_hold
-from bridge.decide.rollout.situations.own_outage import last_up_before_update
-from bridge.decide.rollout.situations.placement import has_task_on_current_version, no_node_hold
+from bridge.decide.rollout.situations.failed_release import (
+    failed_release_of,
+    hold_during_failed_release,
+)
+from bridge.decide.rollout.situations.jobs import hold_to_avoid_rerunning_job
+from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
+from bridge.decide.rollout.situations.placement import (
+    has_task_on_current_version,
+    hold_if_no_node_takes_task,
+)
 from bridge.decide.services.retired import is_rolled_back_by_swarm
-from bridge.decide.services.trials import deploys_block_start
+from bridge.decide.services.trials import do_deploys_keep_tasks_from_starting
 from bridge.decide.versions.approvals import is_approved_outside_windows
 from bridge.model.advice.step import Steps
 from bridge.model.advice.table import STOP_DEPLOYS, steps_to_fix_service_first
@@ -58,14 +64,14 @@ UPDATE_VISIBLE_AFTER = 1.0  # how long a read may still show a service as it was
 MAX_WAIT_FOR_ONE_DOWN_SERVICE = 1800.0
 
 
-def _hold_if_impossible(_: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_change_is_impossible(_: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold a change that cannot be made, for example because its version is withheld."""
     return binding.hold
 
 
-def _hold_if_state_lost(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_state_config_is_missing(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold a change while the state config is missing, since a pause may have been lost with it."""
-    if not case.context.has_lost_state or _overrides_pause(binding, None):
+    if not case.context.is_state_config_lost or _overrides_pause(binding, None):
         return None
     return binding.make_hold(Reason.STATE_LOST, STATE_LOST_MESSAGE)
 
@@ -114,7 +120,11 @@ def _hold_if_job_would_rerun(case: AdmissionInput, binding: Binding) -> Hold | N
 
     Return None if the job has finished, and the bridge may scale it to 0 in the same update.
     """
-    return job_hold(case.rollout, binding) if case.rollout.is_treated_as_job else None
+    return (
+        hold_to_avoid_rerunning_job(case.rollout, binding)
+        if case.rollout.is_treated_as_job
+        else None
+    )
 
 
 def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | None:
@@ -128,7 +138,7 @@ def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | No
 
 
 def _hold_if_no_node_fits(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return no_node_hold(case.rollout, binding)
+    return hold_if_no_node_takes_task(case.rollout, binding)
 
 
 def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold | None:
@@ -143,14 +153,16 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
         return None  # that update waits for a node, and may never finish
     if rollout.cut_short and binding.on_alias:
         return None  # the deploy's update only undoes the bridge's
-    overdue = case.context.now >= rollout.overdue_at
+    overdue = case.context.now >= rollout.update_overdue_at
     by_swarm = is_rolled_back_by_swarm(service)
     if by_swarm and overdue:
         return None  # Swarm's rollback has outlasted rollout.timeout
-    if not by_swarm and _has_own_update(rollout):
+    if not by_swarm and _is_latest_update_by_bridge(rollout):
         return None  # the running update is the bridge's own
     if overdue and is_exempt_from(Gate.STUCK_UPDATE, binding):
-        rollout.add_override_notice(binding, "somebody else's update of it has not finished")
+        rollout.add_notice_if_expiry_overrides_hold(
+            binding, "somebody else's update of it has not finished"
+        )
         return None
 
     activity = "somebody else's update"
@@ -161,10 +173,12 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
     )
     if overdue:
         return binding.make_hold(Reason.SERVICE_BUSY, message)  # an operator has to act
-    return binding.make_hold(Reason.SERVICE_BUSY, message, waits=True, until=rollout.overdue_at)
+    return binding.make_hold(
+        Reason.SERVICE_BUSY, message, waits=True, until=rollout.update_overdue_at
+    )
 
 
-def _has_own_update(rollout: ServiceRollout) -> bool:
+def _is_latest_update_by_bridge(rollout: ServiceRollout) -> bool:
     """Return whether the service's task template is still that of the bridge's open rollout."""
     service = rollout.service
     return any(
@@ -174,7 +188,7 @@ def _has_own_update(rollout: ServiceRollout) -> bool:
 
 
 def _hold_if_release_failed(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return failed_release_hold(case.rollout, binding)
+    return hold_during_failed_release(case.rollout, binding)
 
 
 def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
@@ -182,7 +196,7 @@ def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | 
     version = binding.candidate
     if version is None:
         return None
-    failure = _recorded_failure(version, binding.service.id, case.context.swarm)
+    failure = _describe_failure_on_other_service(version, binding.service.id, case.context.swarm)
     if failure is None:
         failure = case.newly_failed_on.get(version.id)  # found in this cycle, and not yet written
     if failure is None:
@@ -196,7 +210,9 @@ def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | 
     return binding.make_hold(Reason.FAILED_ELSEWHERE, message, steps=steps)
 
 
-def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> str | None:
+def _describe_failure_on_other_service(
+    version: SecretVersion, own_id: str, swarm: SwarmView
+) -> str | None:
     """Return the name of another service that failed on the version, with the cause; else None."""
     for service_id, why in version.quarantines(QuarantineCause.FAILURE).items():
         if service_id in ("", own_id):
@@ -211,7 +227,7 @@ def _recorded_failure(version: SecretVersion, own_id: str, swarm: SwarmView) -> 
     return None
 
 
-def _hold_if_verdict_due_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_until_verdict_on_other_service(case: AdmissionInput, binding: Binding) -> Hold | None:
     version = binding.candidate
     if version is None or version.id not in case.awaiting_verdict_on:
         return None
@@ -244,17 +260,17 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
         return None
     is_failing = history.is_down() or (
-        case.rollout.lacks_tasks_outside_update and any(history.failing_slots())
+        case.rollout.lacks_tasks_while_not_updating and any(history.failing_slots())
     )
     if binding.alone or is_failing or not binding.service.desired_tasks:
         return None
-    for other in _services_that_may_hold_version(case, version):
-        if hold := _hold_for_other_service(binding, version, other):
+    for other in _services_that_may_delay_version(case, version):
+        if hold := _hold_until_other_service_is_up(binding, version, other):
             return hold
     return None
 
 
-def _services_that_may_hold_version(
+def _services_that_may_delay_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
     """Return the services that, by failing to come up, may keep this version from healthy ones.
@@ -272,7 +288,7 @@ def _services_that_may_hold_version(
     down = [other for other in others if recovery.fails_on_new_and_previous_version(version, other)]
     if len(down) == 1:
         until = (
-            last_up_before_update(version, down[0].service.id) or 0.0
+            time_last_up_before_update(version, down[0].service.id) or 0.0
         ) + MAX_WAIT_FOR_ONE_DOWN_SERVICE
         if case.context.now >= until:
             return []
@@ -280,7 +296,7 @@ def _services_that_may_hold_version(
     return down
 
 
-def _hold_for_other_service(
+def _hold_until_other_service_is_up(
     binding: Binding, version: SecretVersion, other: ServiceRollout
 ) -> Hold | None:
     name = other.service.name
@@ -291,7 +307,7 @@ def _hold_for_other_service(
         )
         return binding.make_hold(Reason.TRIED_ALONE, message)
     # A task that never becomes healthy looks like a slow starter, until it has had its time.
-    is_canary = deploys_block_start(other.service, version, other.context)
+    is_canary = do_deploys_keep_tasks_from_starting(other.service, version, other.context)
     has_begun = (
         version.is_rolling_to(binding.service.id)
         or (binding.service.id, version.id) in other.context.memory.trials
@@ -309,12 +325,12 @@ def _can_try_suspect_alone(
     binding = rollout.bindings.get(suspect.secret)
     if binding is None or binding.hold or rollout.is_treated_as_job or failed_release_of(rollout):
         return False  # it will get no update for this secret
-    if binding.target.suspect_for(rollout.service.id) != suspect:
+    if binding.target.suspect_version_to_try(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
     if exceeds_max_services(case, binding) and not is_exempt_from(Gate.APPROVAL, binding):
         return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
-    if not (rollout.lacks_tasks_outside_update or stopped):
+    if not (rollout.lacks_tasks_while_not_updating or stopped):
         return True
     # The try needs a healthy service, so something must be under way that may restore this one.
     return rollout.is_in_progress or rollout.verdict_pending or _can_roll_back(case, rollout)
@@ -345,7 +361,7 @@ def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | Non
     return binding.make_hold(Reason.WINDOW_CLOSED, message, until=opening)
 
 
-def _hold_until_blocked_retry(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_retry_after_failed_start(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
 
     The retry needs a timer, because Swarm sends no event when the cause is over, as when an image
@@ -365,20 +381,20 @@ def _hold_until_blocked_retry(case: AdmissionInput, binding: Binding) -> Hold | 
     ):
         return None  # the service is still on the blocked version, so this change is no retry
     message = f"{block.why}; it is tried again"
-    if case.rollout.observed.not_starting:
+    if case.rollout.observed.has_tasks_that_cannot_start:
         # Even its present tasks do not start, and with stop-first each retry would stop one more.
         return binding.make_hold(block.reason, f"{message} once {service.name} has its tasks")
-    retry_at = _blocked_retry_time(case, binding, version, block)
+    retry_at = _retry_time_after_failed_start(case, binding, version, block)
     if case.context.now >= retry_at:
         return None
     return binding.make_hold(block.reason, f"{message} at {timestamp(retry_at)}", until=retry_at)
 
 
-def _blocked_retry_time(
+def _retry_time_after_failed_start(
     case: AdmissionInput, binding: Binding, version: SecretVersion, block: BlockedRollout
 ) -> float:
     context = case.context
-    changed = block.seen != unblocking_fingerprint(case.rollout)
+    changed = block.seen != hash_of_task_start_conditions(case.rollout)
     first, longest = (
         RETRY_DELAYS_AFTER_CHANGE if changed or binding.is_expiring else BLOCKED_RETRY_DELAYS
     )
@@ -395,7 +411,9 @@ def _would_queue_second_task(
 
     A second waiting task may make Swarm stop the slot's running task.
     """
-    waits_for_node = rollout.observed.not_starting and block.reason == Reason.CANNOT_BE_SCHEDULED
+    waits_for_node = (
+        rollout.observed.has_tasks_that_cannot_start and block.reason == Reason.CANNOT_BE_SCHEDULED
+    )
     if not (block.back and waits_for_node):
         return False
     running = [task for task in rollout.observed.tasks if task.running]
@@ -446,7 +464,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
         message = f"it fails on {swap.to_name}: Swarm rolls that back each time"
         return binding.make_hold(Reason.SERVICE_UNHEALTHY, message, until=until)
     message = f"somebody moves {service.name} away from {swap.to_name} again and again"
-    steps = steps_for_restored_file(binding) if swap.adds else ()
+    steps = steps_when_deploys_remove_secret(binding) if swap.adds else ()
     return binding.make_hold(Reason.DRIFTED, message, until=until, steps=steps)
 
 
@@ -469,7 +487,7 @@ def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
     sent_times = context.memory.rolls.get((binding.service.id, binding.swap.to_id), ())
     since = context.now - RESEND_COUNT_WINDOW
     for version in filter(None, (binding.current, binding.wanted)):
-        tries = version.tries_on(binding.service.id)
+        tries = version.retry_record_for(binding.service.id)
         if tries and tries.count:
             # the bridge's own tries have their own pauses
             since = max(since, parse_seconds(tries.at))
@@ -492,8 +510,8 @@ def _hold_rollback_during_retry(case: AdmissionInput, binding: Binding) -> Hold 
 
 
 ADMISSION_GATES = (
-    _hold_if_impossible,
-    _hold_if_state_lost,
+    _hold_if_change_is_impossible,
+    _hold_if_state_config_is_missing,
     _hold_if_version_unreadable,
     _hold_if_paused,
     _hold_if_job_would_rerun,
@@ -505,9 +523,9 @@ ADMISSION_GATES = (
     _hold_if_suspected_elsewhere,
     _hold_if_other_service_down,
     _hold_if_window_closed,
-    _hold_until_blocked_retry,
+    _hold_retry_after_failed_start,
     _hold_if_drifted,
     _hold_if_repeatedly_reverted,
     _hold_rollback_during_retry,
-    _hold_if_verdict_due_elsewhere,  # last, so that this brief hold hides no lasting one
+    _hold_until_verdict_on_other_service,  # last, so that this brief hold hides no lasting one
 )

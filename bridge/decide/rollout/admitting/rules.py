@@ -21,7 +21,7 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.joint_retries import with_jointly_retried
+from bridge.decide.rollout.situations.joint_retries import with_secrets_retried_together
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
@@ -34,11 +34,11 @@ MAX_WAIT_FOR_NEW_VERSION = 60.0
 _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
 
-def _hold_until_next_try(case: AdmissionInput) -> Iterator[Hold]:
-    return recovery.hold_tries_not_yet_due(case.rollout)
+def _hold_until_retry_is_due(case: AdmissionInput) -> Iterator[Hold]:
+    return recovery.hold_retries_not_yet_due(case.rollout)
 
 
-def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
     """Hold new changes while the service is rolled back, or has yet to prove its latest update.
 
     Swarm can roll back only to the previous spec, so that spec must be one that works. A rollback
@@ -47,19 +47,21 @@ def _one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {
-        binding.name for binding in rollout.ready if _replaces_possible_cause(rollout, binding)
+        binding.name
+        for binding in rollout.ready
+        if _replaces_possible_cause_of_failure(rollout, binding)
     }
-    cures = with_jointly_retried(cures, rollout)
+    cures = with_secrets_retried_together(cures, rollout)
     if _repeats_failed_rollback(rollout):
         return  # the rollback alone would fail again, and any waiting version may help
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
-        yield from _hold_all_but(rollbacks, rollout, message)
-    elif cures and not _fails_for_another_cause(rollout):
-        message = f"waits until {_docker_names(rollout, cures)} is replaced"
-        yield from _hold_all_but(cures, rollout, message)
+        yield from _hold_changes_of_other_secrets(rollbacks, rollout, message)
+    elif cures and not _may_fail_regardless_of_rollout(rollout):
+        message = f"waits until {_join_docker_secret_names(rollout, cures)} is replaced"
+        yield from _hold_changes_of_other_secrets(cures, rollout, message)
     elif not cures and _has_unproven_update(rollout):
-        yield from _await_open_rollout(rollout)
+        yield from _hold_until_open_rollout_is_proved(rollout)
 
 
 def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
@@ -71,7 +73,9 @@ def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
     return has_failed and rollout.history.is_down()
 
 
-def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Iterator[Hold]:
+def _hold_changes_of_other_secrets(
+    first: set[str], rollout: ServiceRollout, message: str
+) -> Iterator[Hold]:
     for binding in rollout.ready:
         if binding.name in first:
             continue
@@ -82,7 +86,7 @@ def _hold_all_but(first: set[str], rollout: ServiceRollout, message: str) -> Ite
         yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _fails_for_another_cause(rollout: ServiceRollout) -> bool:
+def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
     """Return whether something other than the open rollout may be why the service fails.
 
     That is so if the service has a failed release, or if it lacks tasks and was already failing
@@ -95,7 +99,7 @@ def _fails_for_another_cause(rollout: ServiceRollout) -> bool:
     return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
 
 
-def _replaces_possible_cause(rollout: ServiceRollout, binding: Binding) -> bool:
+def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether a change replaces a version that may be keeping the service down."""
     if binding.current is None:
         return False
@@ -124,7 +128,7 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     return status.in_flight or baking or rollout.verdict_pending
 
 
-def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
+def _hold_until_open_rollout_is_proved(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the service's pending changes until it has proved the version that it got last.
 
     Hold nothing if one change is too urgent to wait, such as the replacement of an expiring
@@ -135,23 +139,23 @@ def _await_open_rollout(rollout: ServiceRollout) -> Iterator[Hold]:
     if any(binding.name in open_secrets for binding in rollout.ready):
         return  # a newer version replaces the candidate
 
-    candidates = _docker_names(rollout, open_secrets)
+    candidates = _join_docker_secret_names(rollout, open_secrets)
     message = f"the rollout of {candidates} to {rollout.service.name} is not finished"
     interrupting = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
     if interrupting:
         for binding in interrupting:
-            rollout.add_override_notice(binding, message)
+            rollout.add_notice_if_expiry_overrides_hold(binding, message)
         return
     for binding in rollout.ready:
         yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _docker_names(rollout: ServiceRollout, secrets: set[str]) -> str:
+def _join_docker_secret_names(rollout: ServiceRollout, secrets: set[str]) -> str:
     names = [version.docker_name for version in rollout.versions if version.secret in secrets]
     return ", ".join(names)
 
 
-def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_others_for_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the service's other changes if it urgently needs to try a suspect version.
 
     A suspect is urgent if the service may never recover without it, as when its present credential
@@ -165,14 +169,14 @@ def _urgent_suspects_first(case: AdmissionInput) -> Iterator[Hold]:
             yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
 
 
-def _has_recovered(rollout: ServiceRollout) -> bool:
+def _has_stayed_up_after_rollback(rollout: ServiceRollout) -> bool:
     """Return whether the service has stayed up on a rollback, even if Swarm paused the rollback."""
     if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
         return False  # Swarm may have forgotten the crash for which it has just paused
     return rollout.status.only_rolls_back and rollout.has_stayed_up
 
 
-def _has_same_bytes_as_earlier(binding: Binding) -> bool:
+def _wanted_version_repeats_earlier_value(binding: Binding) -> bool:
     return binding.wanted is not None and bool(binding.wanted.same)
 
 
@@ -185,10 +189,12 @@ def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
     rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
     # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
-    suspects.sort(key=_has_same_bytes_as_earlier)
+    suspects.sort(key=_wanted_version_repeats_earlier_value)
     moving = rollout.is_in_progress or rollout.service.update in UPDATE_IN_PROGRESS
     stopped = bool(rollout.status.changes) and not moving
-    if (rollout.lacks_tasks_outside_update or stopped) and not _has_recovered(rollout):
+    if (rollout.lacks_tasks_while_not_updating or stopped) and not _has_stayed_up_after_rollback(
+        rollout
+    ):
         if not moving and _must_try_suspects_together(rollout, suspects):
             return
         message = "waits until the service has its full number of tasks"
@@ -217,10 +223,12 @@ def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Bind
         if binding.is_rollback and not binding.swap and binding.current
         if binding.current.is_quarantined_for(binding.service.id, QuarantineCause.SUSPECT)
     ]
-    return len(suspects) + len(kept) > 1 and all(map(_has_doubtful_version, suspects))
+    return len(suspects) + len(kept) > 1 and all(
+        map(_is_current_version_failed_or_unproven, suspects)
+    )
 
 
-def _has_doubtful_version(binding: Binding) -> bool:
+def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
     """Return whether the version in the spec has failed on this service, or has baked nowhere."""
     version = binding.current
     if version is None:
@@ -229,18 +237,18 @@ def _has_doubtful_version(binding: Binding) -> bool:
     return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURE_CAUSES)
 
 
-def _hold_for_rollback_lease_lookup(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_if_rollback_target_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the update while it is unclear whether the credential to roll back to still exists.
 
     One lookup in Vault suggests that its lease is gone, and a second lookup will decide.
     """
     ready = case.rollout.ready
-    for doubt in _unconfirmed_rollback_leases(ready):
+    for doubt in _holds_of_possibly_lost_rollback_targets(ready):
         for binding in ready:
             yield binding.make_hold(doubt.reason, doubt.message, waits=True)
 
 
-def _unconfirmed_rollback_leases(ready: Sequence[Binding]) -> Iterator[Hold]:
+def _holds_of_possibly_lost_rollback_targets(ready: Sequence[Binding]) -> Iterator[Hold]:
     """Yield a hold for each credential that a rollback would restore, but whose lease seems gone.
 
     The hold lasts until a second lookup in Vault decides.
@@ -268,7 +276,7 @@ def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
         awaited = list(rollout.bindings.values())
         has_request = not case.secrets_with_request.isdisjoint(rollout.bindings)
 
-    if any(_is_being_created(binding, case.context) for binding in awaited):
+    if any(_is_new_version_being_created(binding, case.context) for binding in awaited):
         message = "waits for the newest version to be mirrored"
     elif any(binding.credential_may_be_lost for binding in awaited):
         message = "waits for Vault to confirm whether another of its credentials is lost"
@@ -280,7 +288,7 @@ def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
         yield binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
 
 
-def _is_being_created(binding: Binding, context: Context) -> bool:
+def _is_new_version_being_created(binding: Binding, context: Context) -> bool:
     """Return whether the secret is about to have a new version that services can get.
 
     Either this cycle creates the version, or it was just created and Vault has yet to confirm its
@@ -298,7 +306,7 @@ def _is_being_created(binding: Binding, context: Context) -> bool:
     return context.now < created_at + MAX_WAIT_FOR_NEW_VERSION
 
 
-def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_batch_further_changes(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the service's changes until no new one has arrived for ``rollout.settle`` seconds.
 
     Changes that arrive close together then share one update.
@@ -313,7 +321,7 @@ def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
     ready = [binding for binding in case.rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
     if not ready:
         return
-    first_seen_times = [_first_seen(binding, case.context) for binding in ready]
+    first_seen_times = [_wanted_version_first_seen_at(binding, case.context) for binding in ready]
     until = min(
         max(first_seen_times) + settings.settle, min(first_seen_times) + settings.settle_max
     )
@@ -324,7 +332,7 @@ def _hold_for_settle_time(case: AdmissionInput) -> Iterator[Hold]:
         yield binding.make_hold(Reason.SETTLING, message, waits=True, until=until)
 
 
-def _first_seen(binding: Binding, context: Context) -> float:
+def _wanted_version_first_seen_at(binding: Binding, context: Context) -> float:
     """Return when this process first saw the wanted version in Vault."""
     version = binding.wanted
     if binding.name not in context.memory.seen:
@@ -346,7 +354,7 @@ def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
         if not exceeds_max_services(case, binding):
             continue
         if is_exempt_from(Gate.APPROVAL, binding):
-            case.rollout.add_override_notice(binding, setting)
+            case.rollout.add_notice_if_expiry_overrides_hold(binding, setting)
         else:
             message = f"{case.unapproved_count} services would be rolled, and {setting}"
             yield binding.make_hold(Reason.NEEDS_APPROVAL, message)
@@ -354,11 +362,11 @@ def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
 
 ADMISSION_RULES = (
     _hold_for_approval,  # first, or others would wait for the turn of a change that it then holds
-    _hold_until_next_try,
-    _one_candidate_at_a_time,
-    _urgent_suspects_first,
+    _hold_until_retry_is_due,
+    _hold_to_try_one_candidate_at_a_time,
+    _hold_others_for_urgent_suspect,
     _try_suspects_one_by_one,
-    _hold_for_rollback_lease_lookup,
+    _hold_if_rollback_target_may_be_lost,
     _hold_for_imminent_change,
-    _hold_for_settle_time,
+    _hold_to_batch_further_changes,
 )

@@ -22,11 +22,14 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
-from bridge.decide.rollout.situations.placement import has_no_node_to_try
+from bridge.decide.rollout.situations.placement import has_no_node_to_try_version_on
 from bridge.decide.services.observed import is_bridge_service
-from bridge.decide.services.trials import can_be_proved_only_via_alias, deploys_block_start
+from bridge.decide.services.trials import (
+    can_be_proved_only_via_alias,
+    do_deploys_keep_tasks_from_starting,
+)
 from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
-from bridge.model.cycle.actions import service_id_in_key
+from bridge.model.cycle.actions import service_id_in_backoff_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import top_ranked
 from bridge.model.reasons import Reason
@@ -60,14 +63,16 @@ def hold_later_waves(
 
     ``users`` maps each secret's name to the services that use it.
     """
-    _hold_jobs_until_servers_pass(rollouts, users)
+    _hold_jobs_until_servers_have_baked(rollouts, users)
     backoffs = context.memory.backoffs
-    refused = {service_id_in_key(key) for key, backoff in backoffs.items() if not backoff.passes}
+    refused = {
+        service_id_in_backoff_key(key) for key, backoff in backoffs.items() if not backoff.passes
+    }
     # Find each version's first pending wave before holding anything: a hold changes ``ready``,
     # which that search reads.
     pending_waves: dict[str, _PendingWave | None] = {}
     for rollout in rollouts:
-        for _, version, waves in _changes_in_waves(rollout):
+        for _, version, waves in _changes_subject_to_waves(rollout):
             if version.id not in pending_waves:
                 pending_waves[version.id] = _first_pending_wave(
                     version, waves, users[version.secret], refused
@@ -75,10 +80,10 @@ def hold_later_waves(
     if not pending_waves:
         return
     for rollout in rollouts:
-        rollout.defer_changes(_wave_holds(rollout, pending_waves))
+        rollout.defer_changes(_holds_for_earlier_waves(rollout, pending_waves))
 
 
-def _hold_jobs_until_servers_pass(
+def _hold_jobs_until_servers_have_baked(
     rollouts: Sequence[ServiceRollout], users: Mapping[str, Sequence[ServiceRollout]]
 ) -> None:
     trying: dict[str, str | None] = {}
@@ -100,13 +105,15 @@ def _server_trying_version(version: SecretVersion, users: Sequence[ServiceRollou
     """Return the name of a server or worker that is trying the version, or is about to."""
     for rollout in users:
         service = rollout.service
-        is_pending = service.desired_tasks and not _has_passed_version(rollout, version)
-        if is_pending and _is_advancing(rollout, version.secret):
+        is_pending = service.desired_tasks and not _is_service_done_trying_version(rollout, version)
+        if is_pending and _is_rollout_advancing(rollout, version.secret):
             return service.name
     return None
 
 
-def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, SecretVersion, Waves]]:
+def _changes_subject_to_waves(
+    rollout: ServiceRollout,
+) -> Iterator[tuple[Binding, SecretVersion, Waves]]:
     """Yield the ready changes to which waves apply, each with its version and its waves."""
     for binding in rollout.ready:
         version = binding.candidate
@@ -122,18 +129,18 @@ def _changes_in_waves(rollout: ServiceRollout) -> Iterator[tuple[Binding, Secret
                 yield binding, version, waves
 
 
-def _wave_holds(
+def _holds_for_earlier_waves(
     rollout: ServiceRollout, pending_waves: Mapping[str, _PendingWave | None]
 ) -> Iterator[Hold]:
     comes_last = is_bridge_service(rollout.service, rollout.context)
-    for binding, version, waves in _changes_in_waves(rollout):
+    for binding, version, waves in _changes_subject_to_waves(rollout):
         pending_wave = pending_waves[version.id]
         if pending_wave is None:
             continue  # every wave has passed
         if not comes_last and wave_of(rollout.service.name, waves) <= pending_wave.wave:
             continue  # it is this service's turn
         if is_exempt_from(Gate.WAVE, binding):
-            rollout.add_override_notice(binding, pending_wave.why)
+            rollout.add_notice_if_expiry_overrides_hold(binding, pending_wave.why)
         else:
             yield binding.make_hold(
                 Reason.WAITING_FOR_WAVE, pending_wave.why, waits=pending_wave.waits
@@ -152,15 +159,15 @@ def _first_pending_wave(
     by_wave: dict[int, list[ServiceRollout]] = {}
     has_had_a_canary = version.baked_anywhere
     for rollout in users:
-        if has_had_a_canary and has_no_node_to_try(rollout, version):
+        if has_had_a_canary and has_no_node_to_try_version_on(rollout, version):
             continue
-        if not _has_passed_version(rollout, version):
+        if not _is_service_done_trying_version(rollout, version):
             by_wave.setdefault(wave_of(rollout.service.name, waves), []).append(rollout)
     if not by_wave:
         return None
     first = min(by_wave)
     pending = by_wave[first]
-    stuck = [r for r in pending if r.service.id in refused or not _is_advancing(r, name)]
+    stuck = [r for r in pending if r.service.id in refused or not _is_rollout_advancing(r, name)]
 
     example = (stuck or pending)[0]
     why = f"{version.docker_name} must first work on {example.service.name}"
@@ -173,23 +180,23 @@ def _first_pending_wave(
     return _PendingWave(first, waits=not stuck, why=why)
 
 
-def _has_passed_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _is_service_done_trying_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if service.is_job or is_bridge_service(service, rollout.context):
         return True
     if can_be_proved_only_via_alias(service, version, rollout.context):
         # The proof can come only after the switch of the alias, which waits for all. But a canary
         # on which no task has come up vouches for nothing.
-        return not deploys_block_start(service, version, rollout.context)
+        return not do_deploys_keep_tasks_from_starting(service, version, rollout.context)
     if service.torn or version.is_rolling_to(service.id) or version.is_quarantined_for(service.id):
         return False
     if version.id in service.secret_ids:
         return rollout.baked or (
-            version.finished_rollout_to(service.id) and not rollout.lacks_tasks_outside_update
+            version.finished_rollout_to(service.id) and not rollout.lacks_tasks_while_not_updating
         )
     return version.finished_rollout_to(service.id)
 
 
-def _is_advancing(rollout: ServiceRollout, name: str) -> bool:
+def _is_rollout_advancing(rollout: ServiceRollout, name: str) -> bool:
     is_ready = any(binding.name == name for binding in rollout.ready)
     return is_ready or outlook_of(rollout, name) == RolloutOutlook.ADVANCING

@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.judging.unchanged import has_same_bytes_as_proven
+from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
-from bridge.decide.versions.failing import crashes_after_rollout_or_deploy
+from bridge.decide.versions.failing import is_crashing_after_rollout_or_deploy
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.cycle.actions import Annotate
@@ -56,14 +56,14 @@ def quarantine_on_first_task_failure(
         if service.completed and not service.is_job:
             continue  # it may be a finished job, which a rollback would run again
         if not service.runs_to_completion:
-            by, failure = QuarantineCause.SUSPECT, _server_failure(rollout, version)
+            by, failure = QuarantineCause.SUSPECT, _describe_server_failure(rollout, version)
         elif has_server and service.name not in services_with_untried_files(
             version, target.secret, context.swarm
         ):
             continue  # a job fails for many reasons, and the server's verdict is better evidence
         else:
             # No rollout can try the version on a job again, so this verdict is a failure at once.
-            by, failure = QuarantineCause.FAILURE, _job_failure(rollout, version)
+            by, failure = QuarantineCause.FAILURE, _describe_job_failure(rollout, version)
         if failure and _has_rollback_target(rollout, version):
             at = timestamp(context.now)
             mark = Quarantine(by, at, failure, tries=UndecidedTries(frame=service.frame, at=at))
@@ -88,7 +88,7 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if version.is_rollout_complete or version.is_quarantined_for(service.id) or service.torn:
         return False
-    if has_same_bytes_as_proven(rollout, version):
+    if has_same_value_as_proven_version(rollout, version):
         return False
     changes = rollout.status.changes
     if not all(change.was_deferred for change in changes):
@@ -107,7 +107,7 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     )
 
 
-def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+def _describe_job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Describe how a job has failed on the version; None if it has succeeded, or still may."""
     history, having = rollout.history, [version.id]
     if not any(
@@ -123,7 +123,7 @@ def _job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     return f"the job that was deployed with it has failed{rollout.observed.progress.error_suffix}"
 
 
-def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+def _describe_server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Describe how a server fails on the version; None while the server may still come up."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
     if version.finished_rollout_to(service.id):
@@ -137,11 +137,13 @@ def _server_failure(rollout: ServiceRollout, version: SecretVersion) -> str | No
     if observed.watch.keeps_vanishing:
         return VANISHING_TASKS_MESSAGE
     if version.is_rolling_to(service.id):
-        return _failure_since_scaling(rollout, version)
-    if not crashes_after_rollout_or_deploy(service, version, context.swarm, context.now):
+        return _describe_failure_after_scale_up(rollout, version)
+    if not is_crashing_after_rollout_or_deploy(service, version, context.swarm, context.now):
         return None
     # A single crash counts only if Swarm makes no further attempt, or none in time.
-    is_retried = any(task.live for task in observed.tasks) and context.now < rollout.overdue_at
+    is_retried = (
+        any(task.live for task in observed.tasks) and context.now < rollout.update_overdue_at
+    )
     if observed.crashing or not is_retried:
         return f"the tasks that were deployed with it fail{observed.progress.error_suffix}"
     return None
@@ -163,7 +165,7 @@ def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion
     return all(task.created <= due_at for task in history.tasks)
 
 
-def _failure_since_scaling(rollout: ServiceRollout, version: SecretVersion) -> str | None:
+def _describe_failure_after_scale_up(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Describe how a server fails on the version that it got while scaled to 0.
 
     Return None while the server may still come up.

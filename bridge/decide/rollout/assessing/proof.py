@@ -12,17 +12,17 @@ from collections.abc import Sequence
 from bridge.decide.context import Context
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import (
-    has_no_node_to_try,
+    has_no_node_to_try_version_on,
     is_untried_for_lack_of_node,
 )
 from bridge.decide.services.trials import can_be_proved_only_via_alias
-from bridge.decide.versions.failing import crashes_after_rollout
+from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.decide.versions.target import SecretTarget
-from bridge.decide.versions.use import has_run_on, services_with_untried_files
+from bridge.decide.versions.use import has_service_run_version, services_with_untried_files
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def proved_version(
+def version_ready_to_mark_good(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> SecretVersion | None:
     """Return the secret's newest version if it can be marked good now; otherwise None.
@@ -36,7 +36,7 @@ def proved_version(
     # A service whose tasks have merely exited with 0 is no job here: it may be a dead server.
     servers = (r for r in rollouts if not (r.is_treated_as_job and r.service.is_job))
     if not all(
-        _has_baked_without_failing(server, newest) or has_no_node_to_try(server, newest)
+        _has_baked_without_failing(server, newest) or has_no_node_to_try_version_on(server, newest)
         for server in servers
     ):
         return None
@@ -65,14 +65,14 @@ def partly_proved_version(
         service = rollout.service
         if service.is_job or not service.desired_tasks:
             continue
-        if newest.baked_anywhere and has_no_node_to_try(rollout, newest):
+        if newest.baked_anywhere and has_no_node_to_try_version_on(rollout, newest):
             continue
         if can_be_proved_only_via_alias(service, newest, context):
             awaits_the_alias = True
             continue
         # The update that takes a server off the alias opens its record again.
         has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
-        if not has_baked or crashes_after_rollout(service, newest, context.swarm, context.now):
+        if not has_baked or is_crashing_after_rollout(service, newest, context.swarm, context.now):
             return None
     if awaits_the_alias or _has_untried_file(newest, target, rollouts, context):
         return newest
@@ -96,7 +96,9 @@ def _has_untried_file(
 ) -> bool:
     undecided = set()
     for rollout in rollouts:
-        is_unproven_job = rollout.is_treated_as_job and not _job_has_proved(rollout, version)
+        is_unproven_job = rollout.is_treated_as_job and not _has_job_succeeded_on_version(
+            rollout, version
+        )
         if is_unproven_job and not version.has_baked(rollout.service.id):
             undecided.add(rollout.service.id)  # its task may have started, and be about to fail
         if is_untried_for_lack_of_node(rollout, version):
@@ -114,11 +116,14 @@ def _has_run_on_any_service(version: SecretVersion, rollouts: Sequence[ServiceRo
     servers = [rollout for rollout in rollouts if not rollout.is_treated_as_job]
     if servers:
         placed = (server for server in servers if not is_untried_for_lack_of_node(server, version))
-        return any(has_run_on(server.service, version, server.context.swarm) for server in placed)
-    return any(_job_has_proved(rollout, version) for rollout in rollouts)
+        return any(
+            has_service_run_version(server.service, version, server.context.swarm)
+            for server in placed
+        )
+    return any(_has_job_succeeded_on_version(rollout, version) for rollout in rollouts)
 
 
-def _job_has_proved(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_job_succeeded_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if version.leased or not service.is_job or version.id not in service.secret_ids:
         return False
@@ -143,4 +148,4 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
         return False  # it may be a server that has stopped
     if rollout.history.keeps_exiting_on(version.id, context.now):
         return False
-    return baked and not crashes_after_rollout(service, version, context.swarm, context.now)
+    return baked and not is_crashing_after_rollout(service, version, context.swarm, context.now)

@@ -21,20 +21,20 @@ from itertools import chain
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery, review, verdict
-from bridge.decide.rollout.judging.adopted import lift_adoption_quarantines
+from bridge.decide.rollout.judging.adopted import lift_quarantines_set_by_adoption
 from bridge.decide.rollout.judging.reverted import judge_reverted_rollouts
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations import placement
 from bridge.decide.services.hung import (
-    blamed_task_exited_regularly,
+    did_normal_worker_exit_stop_update,
     is_paused_without_failure,
     wake_updater_action,
 )
-from bridge.decide.services.observed import observe_service, own_login_refusal
+from bridge.decide.services.observed import observe_service, why_bridge_task_cannot_log_in
 from bridge.decide.services.progress import (
     VANISHING_TASKS_MESSAGE,
-    next_task_stop_check_at,
+    next_check_for_stopped_tasks_at,
     seconds_until_timeout,
 )
 from bridge.decide.services.unstarted import StartObstacle, start_obstacle_of
@@ -54,7 +54,7 @@ def assess_service(
     service: Service, bindings: Mapping[str, Binding], context: Context
 ) -> ServiceRollout:
     """Return a new ``ServiceRollout`` with the service's status, findings and any verdicts."""
-    changes = _open_changes(service, bindings)
+    changes = _changes_with_open_rollout(service, bindings)
     observed = observe_service(
         service, context, baseline_expires=_is_baseline_expiring(changes, bindings)
     )
@@ -71,15 +71,17 @@ def assess_service(
     )
     rollout.updating = _is_updating(rollout)
     for binding in bindings.values():
-        conditions.report_spec_findings(rollout, binding)
+        conditions.report_findings_from_spec(rollout, binding)
     if service.torn:
-        rollout.status = _unknown_status(rollout)
+        rollout.status = _status_after_inconsistent_read(rollout)
     else:
         rollout.status = _judge_service(rollout)
     return rollout
 
 
-def _open_changes(service: Service, bindings: Mapping[str, Binding]) -> tuple[SecretChange, ...]:
+def _changes_with_open_rollout(
+    service: Service, bindings: Mapping[str, Binding]
+) -> tuple[SecretChange, ...]:
     """Return the versions in the spec whose rollout to the service has not finished."""
     changes = []
     for binding in bindings.values():
@@ -104,7 +106,7 @@ def _is_updating(rollout: ServiceRollout) -> bool:
     sent_at = context.last_update_by_service.get(service.id)
     if sent_at is not None and context.now - sent_at < UPDATE_STATUS_DELAY:
         return True  # the engine may not show the update yet
-    return service.update in UPDATE_IN_PROGRESS and context.now < rollout.overdue_at
+    return service.update in UPDATE_IN_PROGRESS and context.now < rollout.update_overdue_at
 
 
 def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
@@ -119,7 +121,7 @@ def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
     return reasons
 
 
-def _unknown_status(rollout: ServiceRollout) -> RolloutStatus:
+def _status_after_inconsistent_read(rollout: ServiceRollout) -> RolloutStatus:
     """Return the status of a service that changed while the bridge was reading it.
 
     Its spec and its tasks may not match, so nothing is concluded from the tasks. Also hold all its
@@ -149,24 +151,26 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     rollout.wake += rollout.observed.wake
     records.record_skipped_rollouts(rollout)
     judge_reverted_rollouts(rollout)
-    lift_adoption_quarantines(rollout)
+    lift_quarantines_set_by_adoption(rollout)
     if rollout.status.failures and _has_baked_despite_quarantine(rollout):
         review.cancel_rollback(rollout)
 
-    deferred = _deferred_changes(rollout)
+    deferred = _changes_no_task_has_run_yet(rollout)
     if deferred and service.desired_tasks and not service.is_job:
-        status = _resume_deferred(rollout, deferred)  # the service was scaled up
+        status = _reopen_rollouts_after_scale_up(rollout, deferred)  # the service was scaled up
     elif rollout.status.changes:
         status = _judge_open_rollout(rollout)
     else:
         phase = _phase_without_rollout(rollout, deferred)
-        status = replace(rollout.status, phase=phase, in_flight=_is_unrecorded_rollback(rollout))
+        status = replace(
+            rollout.status, phase=phase, in_flight=_is_leaving_quarantined_version(rollout)
+        )
 
     review.review_verdicts(rollout, status.phase)
-    rollout.wake_updater = rollout.wake_updater or recovery.resume_paused_update(rollout)
+    rollout.wake_updater = rollout.wake_updater or recovery.action_to_resume_paused_update(rollout)
 
     # Tasks that are only behind their spec, as found below, do not make a service unhealthy.
-    unhealthy = _reports_any(rollout, Reason.SERVICE_UNHEALTHY)
+    unhealthy = _has_finding_with_reason(rollout, Reason.SERVICE_UNHEALTHY)
     placement.report_unplaced_tasks(rollout)
     for binding in rollout.bindings.values():
         conditions.report_outdated_tasks(rollout, binding)
@@ -175,22 +179,22 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     return replace(status, unhealthy=unhealthy)
 
 
-def _deferred_changes(rollout: ServiceRollout) -> list[SecretChange]:
+def _changes_no_task_has_run_yet(rollout: ServiceRollout) -> list[SecretChange]:
     """Return the versions that the service got while it had no tasks, and has not run since."""
     return [
         SecretChange(version, record)
         for version in rollout.versions
-        if (record := version.never_run_record(rollout.service.id))
+        if (record := version.record_of_rollout_without_tasks(rollout.service.id))
     ]
 
 
-def _resume_deferred(rollout: ServiceRollout, deferred: _Changes) -> RolloutStatus:
-    reopened = [records.reopen_record(rollout, change) for change in deferred]
+def _reopen_rollouts_after_scale_up(rollout: ServiceRollout, deferred: _Changes) -> RolloutStatus:
+    reopened = [records.reopen_rollout_record(rollout, change) for change in deferred]
     changes = (*reopened, *rollout.status.changes)
     return replace(rollout.status, phase=Phase.PROGRESSING, changes=changes, in_flight=True)
 
 
-def _is_unrecorded_rollback(rollout: ServiceRollout) -> bool:
+def _is_leaving_quarantined_version(rollout: ServiceRollout) -> bool:
     """Return whether a running update takes the service off a version that failed (I7).
 
     This reads the service's previous spec, because some rollbacks have no rollout record: those to
@@ -206,7 +210,7 @@ def _is_unrecorded_rollback(rollout: ServiceRollout) -> bool:
     return False
 
 
-def _reports_any(rollout: ServiceRollout, *reasons: Reason) -> bool:
+def _has_finding_with_reason(rollout: ServiceRollout, *reasons: Reason) -> bool:
     findings = chain.from_iterable(rollout.findings.values())
     return any(finding.reason in reasons for finding in findings)
 
@@ -221,29 +225,29 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     if service.update_would_rerun:
         conditions.report_exited_service(rollout)
         return Phase.IDLE
-    if _is_paused_for_regular_exit(rollout):
+    if _is_update_paused_by_regular_exit(rollout):
         rollout.wake_updater = wake_updater_action(
             service, observed, timestamp(service.update_started)
         )
 
-    if service.update != UpdateState.ROLLBACK_PAUSED and _is_recovering(rollout):
+    if service.update != UpdateState.ROLLBACK_PAUSED and _are_missing_tasks_still_starting(rollout):
         for version in rollout.versions:
             rollout.report(version.secret, State.ROLLING, Reason.ROLLING, observed.progress.text)
             rollout.updating = True
     else:
         conditions.report_health(rollout)
-    conditions.report_job_at_zero(rollout)
-    return Phase.DEFERRED if deferred else _phase_at_rest(rollout)
+    conditions.report_job_scaled_to_zero(rollout)
+    return Phase.DEFERRED if deferred else _phase_without_rollout_or_update(rollout)
 
 
-def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
+def _is_update_paused_by_regular_exit(rollout: ServiceRollout) -> bool:
     """Return whether a rotation is stuck because Swarm paused a deploy at a worker's normal exit.
 
     Until the deploy's update is resumed, no version bakes, and the former version remains a
     rollback target.
     """
     service, context = rollout.service, rollout.context
-    if service.update != UpdateState.PAUSED or not blamed_task_exited_regularly(
+    if service.update != UpdateState.PAUSED or not did_normal_worker_exit_stop_update(
         service, rollout.observed
     ):
         return False
@@ -253,23 +257,23 @@ def _is_paused_for_regular_exit(rollout: ServiceRollout) -> bool:
     return any(version and version.instance == context.instance for version in former)
 
 
-def _is_recovering(rollout: ServiceRollout) -> bool:
+def _are_missing_tasks_still_starting(rollout: ServiceRollout) -> bool:
     """Return whether the service lacks tasks only because new ones are starting, and not overdue.
 
     Swarm may report an update as completed before its tasks are up.
     """
-    if not rollout.lacks_tasks_outside_update:
+    if not rollout.lacks_tasks_while_not_updating:
         return False
-    is_in_time = rollout.context.now < rollout.overdue_at or rollout.is_scaling_up
-    return is_in_time and rollout.history.is_missing_task_starting()
+    is_in_time = rollout.context.now < rollout.update_overdue_at or rollout.is_scaling_up
+    return is_in_time and rollout.history.is_task_starting_without_failure()
 
 
-def _phase_at_rest(rollout: ServiceRollout) -> Phase:
+def _phase_without_rollout_or_update(rollout: ServiceRollout) -> Phase:
     """Return the phase of a service that is not being updated, and has no rollout to finish."""
     bindings = rollout.bindings.values()
     if any(binding.is_rollback and not binding.swap for binding in bindings):
         return Phase.FAILED  # it must leave a version, and has no rollback target
-    if _reports_any(rollout, Reason.BAKING, Reason.VERIFYING):
+    if _has_finding_with_reason(rollout, Reason.BAKING, Reason.VERIFYING):
         return Phase.BAKING  # on a candidate that a stack deploy gave it
     if any(binding.swap for binding in bindings) and records.latest_blocked_rollout(rollout):
         return Phase.BLOCKED  # it waits for the retry
@@ -286,9 +290,9 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
     if leaving and _failure_message(rollout, status.changes):
-        staying = _without_already_baked(rollout, staying)
+        staying = _exclude_already_baked_changes(rollout, staying)
     if not staying:
-        in_flight = _is_rejected_update_running(rollout)
+        in_flight = _is_still_updating_to_rejected_version(rollout)
         return replace(status, phase=Phase.ROLLING_BACK, baked_at=None, in_flight=in_flight)
 
     forward = [change for change in staying if not bindings[change.secret].is_rollback]
@@ -297,14 +301,16 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     if rollout.service.is_job:
         # It was updated at a count of 0, so no task is there to bake.
         return _report_baking(rollout, staying, rollout.context.now)
-    if stopped := _judge_if_stopped(rollout, forward):
+    if stopped := _judge_if_failed_or_cannot_start(rollout, forward):
         return stopped
     if status.baked_at is not None:
         return _report_baking(rollout, staying, status.baked_at)
     return _report_progressing(rollout, forward)
 
 
-def _without_already_baked(rollout: ServiceRollout, changes: _Changes) -> list[SecretChange]:
+def _exclude_already_baked_changes(
+    rollout: ServiceRollout, changes: _Changes
+) -> list[SecretChange]:
     """Return ``changes`` without those that had finished their bake before the latest update.
 
     Such a change is still open because its proof takes longer than the bake. If the service now
@@ -330,7 +336,7 @@ def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
     return rollout.baked and not _failure_message(rollout, rollout.status.changes)
 
 
-def _is_rejected_update_running(rollout: ServiceRollout) -> bool:
+def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
     """Return whether Swarm is still rolling out a version that is due to be rolled back (I7).
 
     An operator, or a failure on another service, has rejected the version. Return False if the
@@ -354,7 +360,7 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
         for version in rollout.versions:
             if version.secret not in failed:
                 rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)
-    return replace(status, phase=Phase.FAILED, in_flight=_is_unrecorded_rollback(rollout))
+    return replace(status, phase=Phase.FAILED, in_flight=_is_leaving_quarantined_version(rollout))
 
 
 def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
@@ -371,7 +377,9 @@ def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
     return all(change.record.untried or change.record.unhealthy for change in changes)
 
 
-def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus | None:
+def _judge_if_failed_or_cannot_start(
+    rollout: ServiceRollout, changes: _Changes
+) -> RolloutStatus | None:
     """Record that the rollout is blocked or has failed, and return the resulting status.
 
     Return None while the rollout may still succeed.
@@ -389,15 +397,15 @@ def _judge_if_stopped(rollout: ServiceRollout, changes: _Changes) -> RolloutStat
         return None  # the updater hangs on one task, and has not tried the others
 
     failure = _failure_message(rollout, changes)
-    was_blocked = any(change.version.block_for(service.id) for change in changes)
+    was_blocked = any(change.version.blocked_rollout_to(service.id) for change in changes)
     hindrance = start_obstacle_of(service, observed, was_blocked, failure)
     if hindrance and not is_paused_without_failure(service, observed):
         # A process that never started is no evidence against a version, so this comes first.
-        return _record_blocked(rollout, changes, hindrance)
+        return _record_that_tasks_cannot_start(rollout, changes, hindrance)
     if failure:
         verdict.judge_failed_update(
             verdict.FailedUpdate(
-                rollout, _without_already_baked(rollout, changes) or changes, failure
+                rollout, _exclude_already_baked_changes(rollout, changes) or changes, failure
             )
         )
         return replace(rollout.status, phase=Phase.FAILED, baked_at=None)
@@ -410,7 +418,9 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
     progress = observed.progress
     if service.update in PAUSED and not is_paused_without_failure(service, observed):
         return f"Swarm stopped the update ({service.update_message}){progress.error_suffix}"
-    if (exits := _exits_message(rollout)) and not _tolerates_task_exit(rollout, changes):
+    if (exits := _describe_unexpected_task_exits(rollout)) and not _tolerates_task_exit(
+        rollout, changes
+    ):
         return exits
     unfinished = progress.lacks_tasks or progress.stale
     if unfinished and not seconds_until_timeout(service, observed.watch, context.rollout):
@@ -419,10 +429,10 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
             f"{progress.text_with_error}"
         )
     version_ids = [change.version.id for change in changes]
-    return own_login_refusal(service, version_ids, context) or observed.refuted
+    return why_bridge_task_cannot_log_in(service, version_ids, context) or observed.refuted
 
 
-def _exits_message(rollout: ServiceRollout) -> str:
+def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
     """Describe how the rollout's tasks have died or exited too early; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
     if watch.died or (watch.crashed_at and rollout.history.has_swarm_given_up()):
@@ -453,14 +463,14 @@ def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     proven = all(change.version.is_proved_for(rollout.service.id) for change in changes)
     # The same tasks carry all open changes, so the others recover along with an undecided one.
     undecided = any(
-        change.version.is_undecided_for(rollout.service.id)
-        or recovery.is_tried_despite_due_rollback(rollout, rollout.bindings[change.secret])
+        change.version.awaits_retry_for_verdict(rollout.service.id)
+        or recovery.is_retried_while_rollback_is_due(rollout, rollout.bindings[change.secret])
         for change in rollout.status.changes
     )
     return (proven or undecided) and rollout.baked  # it has recovered since
 
 
-def _record_blocked(
+def _record_that_tasks_cannot_start(
     rollout: ServiceRollout, changes: _Changes, hindrance: StartObstacle
 ) -> RolloutStatus:
     """Hold a rollout whose tasks do not start, and mark its versions as blocked."""
@@ -477,14 +487,16 @@ def _record_blocked(
         rollout.hold_rollout(
             rollout.bindings[change.secret].make_hold(hindrance.reason, hindrance.why)
         )
-        if not _may_be_rollback_of_blocked(rollout, change):
-            rolls_back = _rollback_helps(service, change, hindrance)
-            records.mark_blocked(rollout, change.version, hindrance, back=rolls_back)
+        if not _may_be_rollback_after_failed_start(rollout, change):
+            rolls_back = _may_rollback_let_tasks_start(service, change, hindrance)
+            records.label_that_tasks_cannot_start(
+                rollout, change.version, hindrance, back=rolls_back
+            )
     # The service counts towards max_in_flight until its block is written (I7).
     return replace(rollout.status, phase=Phase.BLOCKED, in_flight=len(rollout.notes) > notes_before)
 
 
-def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _may_be_rollback_after_failed_start(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the change may be a rollback from a version whose tasks could not start.
 
     That is so if the latest rollout that could not start tasks on this service was of another
@@ -497,7 +509,9 @@ def _may_be_rollback_of_blocked(rollout: ServiceRollout, change: SecretChange) -
     return version != change.version and not block.again
 
 
-def _rollback_helps(service: Service, change: SecretChange, hindrance: StartObstacle) -> bool:
+def _may_rollback_let_tasks_start(
+    service: Service, change: SecretChange, hindrance: StartObstacle
+) -> bool:
     """Return whether a rollback may let the service's tasks start again."""
     if not change.matches_task_template(service):
         return False  # somebody else changed the task template
@@ -515,7 +529,7 @@ def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) 
     now, settled_at = rollout.context.now, rollout.observed.settled_at
     for change in changes:
         if baked_at <= now:
-            records.close_record(rollout, change)
+            records.close_rollout_record(rollout, change)
             reason, message = Reason.CONVERGED, "every task runs it and has stayed up"
             if rollout.service.is_job or not rollout.service.desired_tasks:
                 message = "its spec has it, and no task has run on it yet"
@@ -539,9 +553,9 @@ def _report_progressing(rollout: ServiceRollout, changes: _Changes) -> RolloutSt
         rollout.report(change.secret, State.ROLLING, reason, message)
 
     rollout.wake.append(context.now + seconds_until_timeout(service, watch, context.rollout))
-    if progress.awaits_only_old_task_stop and service.update not in UNFINISHED:
+    if progress.waits_only_for_old_tasks_to_stop and service.update not in UNFINISHED:
         # No event announces that the last old task has stopped.
-        rollout.wake.append(next_task_stop_check_at(service, watch, context.now))
+        rollout.wake.append(next_check_for_stopped_tasks_at(service, watch, context.now))
 
     only_rollbacks = all(change.record.back for change in changes)
     if only_rollbacks or service.update == UpdateState.ROLLBACK_STARTED:

@@ -12,9 +12,9 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.binding.damage import (
     SpecDamage,
     dangling_references,
-    forgotten_version_ids,
-    repair_versions,
+    removed_version_ids_still_referenced,
     spec_damage_of,
+    versions_that_may_repair_spec,
 )
 from bridge.decide.rollout.binding.rollback import (
     Rollback,
@@ -38,11 +38,11 @@ from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion, by_order
-from bridge.model.swarm.allowed import Allowance, forbidden_change
+from bridge.model.swarm.allowed import AllowedReferenceChanges, forbidden_change
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.spec import RawReference, Swap, references_after_swap
 from bridge.model.swarm.stack_files import adoption_steps
-from bridge.model.swarm.view import SwarmView, grouped
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
 
@@ -232,18 +232,18 @@ def bindings_by_service(
     unmapped = frozenset(
         v.id for versions in context.unconfigured_versions.values() for v in versions
     )
-    strays = grouped(
-        ((s.labels.get(INSTANCE), s.labels[SECRET]), s.id) for s in swarm.orphaned_parts
+    strays = group_by_key(
+        ((s.labels.get(INSTANCE), s.labels[SECRET]), s.id) for s in swarm.files_without_a_version
     )
     by_service: dict[str, dict[str, Binding]] = {}
     for target in targets:
         secret = target.secret
         own = {version.id: version for version in target.all_versions}
         own_ids = own.keys() | strays.get((context.instance, secret.name), ())
-        own_ids.update(alias.id for alias in _unknown_aliases(target, context))
+        own_ids.update(alias.id for alias in _aliases_with_unknown_content(target, context))
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
-        unlisted_ids = own_ids.union(forgotten_version_ids(target, swarm))
+        unlisted_ids = own_ids.union(removed_version_ids_still_referenced(target, swarm))
         has_failures = any(version.quarantined or version.failed for version in target.mirrors)
         for service in _services_using(unlisted_ids, listed, swarm):
             files = service_files_of(
@@ -256,13 +256,15 @@ def bindings_by_service(
                 named=secret.content.by_file,
                 former_names=secret.former_names,
             )
-            binding = _bind(service, target, own, files, swarm, secret.name in apply_fields)
+            binding = _make_binding(service, target, own, files, swarm, secret.name in apply_fields)
             entries = listed.get(service.name, ())
             binding = _with_alias_state(_hold_if_guard_forbids(binding, entries, context), context)
             if damage := spec_damage_of(service, target, binding.current, files, context):
-                binding = _with_repair(replace(binding, damage=damage), files, entries, context)
+                binding = _with_repair_of_broken_spec(
+                    replace(binding, damage=damage), files, entries, context
+                )
             if has_failures:
-                binding = _with_outage_repair(binding, files, context)
+                binding = _with_retry_that_may_end_outage(binding, files, context)
             by_service.setdefault(service.id, {})[secret.name] = binding
     for bindings in by_service.values():
         bindings.update(hold_conflicting_files(bindings, swarm))
@@ -300,7 +302,7 @@ def _hold_if_guard_forbids(
         return binding
     references = [reference.write() for reference in binding.service.references]
     before = list(map(Reference.read, references))
-    allowance = Allowance(
+    allowance = AllowedReferenceChanges(
         instance=context.instance,
         secret=binding.target.secret,
         files=files,
@@ -314,7 +316,7 @@ def _hold_if_guard_forbids(
     return binding
 
 
-def _with_repair(
+def _with_repair_of_broken_spec(
     binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
     """Return the binding of a service whose spec is broken, with a repair added.
@@ -333,18 +335,22 @@ def _with_repair(
     ):
         return replace(binding, is_repair=True)  # the same value, from its alias or mirrored again
     unchanged = replace(binding, files=files, swap=None, hold=None, is_repair=True)
-    for version in repair_versions(binding.service, binding.target, current):
+    for version in versions_that_may_repair_spec(binding.service, binding.target, current):
         if version == wanted and binding.swap:
             return replace(binding, is_repair=True)
-        if not _may_get_other_version(unchanged, version, swarm):
+        if not _may_get_version_as_repair(unchanged, version, swarm):
             continue
-        repair = _bind_forward(replace(unchanged, wanted=version), version, swarm, alone=False)
+        repair = _binding_for_roll_forward(
+            replace(unchanged, wanted=version), version, swarm, alone=False
+        )
         if _hold_if_guard_forbids(repair, entries, context).swap:
             return replace(binding, repair=replace(repair, postponed=binding))
     return binding
 
 
-def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context) -> Binding:
+def _with_retry_that_may_end_outage(
+    binding: Binding, files: ServiceFiles, context: Context
+) -> Binding:
     """Return the binding with a retry added, if a version that failed may end the service's outage.
 
     If that version is the wanted one, set ``may_end_outage``. Otherwise store the retry in
@@ -362,23 +368,23 @@ def _with_outage_repair(binding: Binding, files: ServiceFiles, context: Context)
             break  # the wanted version passes the holds by itself
         # A newer version comes first, but may wait for a window or an approval.
         earlier = replace(binding, files=files, swap=None, hold=None, wanted=version)
-        if version.has_a_try_left(service.id) and _may_get_other_version(
+        if version.has_a_try_left(service.id) and _may_get_version_as_repair(
             earlier, version, context.swarm
         ):
-            repair = _bind_forward(earlier, version, context.swarm, alone=True)
+            repair = _binding_for_roll_forward(earlier, version, context.swarm, alone=True)
             return replace(binding, repair=replace(repair, may_end_outage=True, postponed=binding))
     return binding
 
 
-def _may_get_other_version(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
+def _may_get_version_as_repair(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a broken service may get ``version`` in case the wanted one is held."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:
         return False  # the service would have to leave that credential at once too
-    if _must_not_move_to(binding, version) and not binding.names_removed_secret:
+    if _must_not_move_to_version(binding, version) and not binding.names_removed_secret:
         return False
-    return _obstacle_hold(binding, version, swarm) is None
+    return _hold_if_other_docker_secret_is_in_the_way(binding, version, swarm) is None
 
 
 def _with_alias_state(binding: Binding, context: Context) -> Binding:
@@ -388,11 +394,13 @@ def _with_alias_state(binding: Binding, context: Context) -> Binding:
     own = context.swarm.aliases_of(context.instance, binding.name)
     ids = {alias.id for alias in own if (alias.file, alias.name) in configured}
     named = binding.service.docker_ids
-    unknown = (a.name for a in _unknown_aliases(binding.target, context) if a.id in named)
+    unknown = (
+        a.name for a in _aliases_with_unknown_content(binding.target, context) if a.id in named
+    )
     return replace(binding, on_alias=not ids.isdisjoint(named), unknown_alias=next(unknown, None))
 
 
-def _unknown_aliases(target: SecretTarget, context: Context) -> list[Alias]:
+def _aliases_with_unknown_content(target: SecretTarget, context: Context) -> list[Alias]:
     """Return the configured aliases whose content matches no known version.
 
     The services that use them are rolled to a version.
@@ -403,7 +411,7 @@ def _unknown_aliases(target: SecretTarget, context: Context) -> list[Alias]:
     return [alias for alias in configured if swarm.is_hand_made_alias(alias.id)]
 
 
-def _bind(
+def _make_binding(
     service: Service,
     target: SecretTarget,
     own: Mapping[str, SecretVersion],
@@ -415,30 +423,32 @@ def _bind(
     references = service.references_to(own)
     ids = {ref.secret_id for ref in references}
     current = min(map(own.__getitem__, ids), key=by_order, default=None)
-    suspect = target.suspect_for(service.id)
+    suspect = target.suspect_version_to_try(service.id)
     wanted = suspect or target.version_for_service(service.id)
-    if current and _prefers_current_to_wanted(current, wanted, target, service):
+    if current and _should_keep_current_version(current, wanted, target, service):
         wanted = current
     binding = Binding(service=service, target=target, current=current, wanted=wanted, files=files)
     if current and (rollback := rollback_target(service, target, current, swarm)):
-        return _bind_rollback(binding, ServiceFiles(references=references), current, rollback)
-    if wanted is None or _must_not_move_to(binding, wanted):
-        warning = _templating_warning(binding, None, swarm) if target.create else ""
+        return _binding_for_rollback(
+            binding, ServiceFiles(references=references), current, rollback
+        )
+    if wanted is None or _must_not_move_to_version(binding, wanted):
+        warning = _warning_if_template_is_replaced(binding, None, swarm) if target.create else ""
         return replace(
             binding, files=ServiceFiles(references=references), hold=files.hold, ends=warning
         )
-    if withheld := _bind_withheld(binding, wanted):
+    if withheld := _binding_if_version_is_withheld(binding, wanted):
         return withheld
-    if hold := _obstacle_hold(binding, wanted, swarm):
+    if hold := _hold_if_other_docker_secret_is_in_the_way(binding, wanted, swarm):
         return replace(binding, hold=hold)
-    if _has_only_version(wanted, ids, files, swarm) and not _needs_file_update_now(
+    if _references_only_this_version(wanted, ids, files, swarm) and not _needs_file_update_now(
         files, wanted, apply_fields
     ):
         return binding  # changed fields restart every task, so they wait for the next rollout
-    return _bind_forward(binding, wanted, swarm, alone=suspect is not None)
+    return _binding_for_roll_forward(binding, wanted, swarm, alone=suspect is not None)
 
 
-def _prefers_current_to_wanted(
+def _should_keep_current_version(
     current: SecretVersion, wanted: SecretVersion | None, target: SecretTarget, service: Service
 ) -> bool:
     """Return whether the service should keep the version in its spec, rather than get ``wanted``.
@@ -459,7 +469,7 @@ def _prefers_current_to_wanted(
     return any(v.id in marked_ids and wanted.order < v.order for v in target.mirrors)
 
 
-def _has_only_version(
+def _references_only_this_version(
     version: SecretVersion, ids: set[str], files: ServiceFiles, swarm: SwarmView
 ) -> bool:
     """Return whether the service's references to the secret all lead to ``version``.
@@ -473,7 +483,7 @@ def _has_only_version(
     return ids == {version.id} and not has_unknown
 
 
-def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
+def _binding_if_version_is_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
     """Return a binding that leaves the service as it is, if ``wanted`` is withheld (I15).
 
     Return None if the version is not withheld, or if the service already has the files that it
@@ -500,7 +510,7 @@ def _bind_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
     return replace(binding, hold=binding.make_hold(reason, f"{why}: no further service gets it"))
 
 
-def _bind_forward(
+def _binding_for_roll_forward(
     binding: Binding, wanted: SecretVersion, swarm: SwarmView, *, alone: bool
 ) -> Binding:
     if missing := _missing_file_message(binding.files, wanted):
@@ -517,7 +527,7 @@ def _bind_forward(
     swap = binding.files.swap_to(
         binding.name, wanted.id, wanted.docker_name, wanted.available_files
     )
-    warning = _templating_warning(binding, wanted, swarm)
+    warning = _warning_if_template_is_replaced(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=warning)
 
 
@@ -547,7 +557,7 @@ def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
     return ""
 
 
-def _must_not_move_to(binding: Binding, wanted: SecretVersion) -> bool:
+def _must_not_move_to_version(binding: Binding, wanted: SecretVersion) -> bool:
     """Return whether the service must keep its present version instead of getting ``wanted``.
 
     It must while its present version is a suspect that awaits its verdict. It also must if
@@ -561,7 +571,7 @@ def _must_not_move_to(binding: Binding, wanted: SecretVersion) -> bool:
     return current is not None and current.outlived and wanted.made_before(current)
 
 
-def _bind_rollback(
+def _binding_for_rollback(
     binding: Binding, files: ServiceFiles, current: SecretVersion, rollback: Rollback
 ) -> Binding:
     """Return the binding of a service that must be rolled back.
@@ -601,7 +611,7 @@ def _bind_rollback(
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
 
 
-def fallback_rollback(binding: Binding, swarm: SwarmView) -> Binding | None:
+def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Binding | None:
     """Return the rollback to make instead if the service's change to a newer version is held.
 
     Return None unless the service has failed on its present version, and has a rollback target.
@@ -622,11 +632,13 @@ def fallback_rollback(binding: Binding, swarm: SwarmView) -> Binding | None:
     )
     unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
     unchanged = replace(unchanged, is_repair=False, repair=None)
-    change = _bind_rollback(unchanged, files, current, rollback)
+    change = _binding_for_rollback(unchanged, files, current, rollback)
     return change if change.swap else None
 
 
-def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) -> Hold | None:
+def _hold_if_other_docker_secret_is_in_the_way(
+    binding: Binding, wanted: SecretVersion, swarm: SwarmView
+) -> Hold | None:
     """Return the hold if another Docker secret is in the way of the wanted version; else None.
 
     Another secret may occupy the file's name. Or the service may have a Docker secret without the
@@ -650,7 +662,9 @@ def _obstacle_hold(binding: Binding, wanted: SecretVersion, swarm: SwarmView) ->
     return None
 
 
-def _templating_warning(binding: Binding, version: SecretVersion | None, swarm: SwarmView) -> str:
+def _warning_if_template_is_replaced(
+    binding: Binding, version: SecretVersion | None, swarm: SwarmView
+) -> str:
     """Return a warning if the service will get a plain file in place of a templated Docker secret.
 
     Otherwise return an empty string. ``version`` is the version that the service will get, or None

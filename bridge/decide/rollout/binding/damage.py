@@ -13,7 +13,7 @@ from enum import Enum, auto
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.operator_rollbacks import was_chosen_by_operator
 from bridge.decide.services.files import ServiceFiles
-from bridge.decide.services.retired import is_retired, last_rollout
+from bridge.decide.services.retired import is_retired, last_rollout_version_and_time
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.stored.secret_version import SecretVersion
@@ -40,11 +40,11 @@ def spec_damage_of(
     """Return what is wrong with a service's references to one secret; None if they can work."""
     if dangling_references(files, context.swarm):
         return SpecDamage.REMOVED_SECRET
-    if current and _must_leave_retired(service, target, current, context):
+    if current and _must_leave_retired_version(service, target, current, context):
         return SpecDamage.RETIRED_VERSION
     if current is None and _is_back_on_hand_made_secret(service, target, files, context.swarm):
         return SpecDamage.RETIRED_VERSION
-    if not files.references and _had_file(service, target):
+    if not files.references and _has_service_had_secret_before(service, target):
         return SpecDamage.MISSING_FILE
     # No record shows that a recreated service had its file, or which of several files one had. If
     # it runs without, the configuration has only just added the file, and that is no repair.
@@ -53,7 +53,7 @@ def spec_damage_of(
     return None
 
 
-def _must_leave_retired(
+def _must_leave_retired_version(
     service: Service, target: SecretTarget, current: SecretVersion, context: Context
 ) -> bool:
     if not is_retired(current, target):
@@ -71,7 +71,7 @@ def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference
     return [ref for ref in files.references if not swarm.exists(ref.docker_id or ref.secret_id)]
 
 
-def forgotten_version_ids(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
+def removed_version_ids_still_referenced(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
     """Yield the ids of removed Docker secrets that were versions, and that a service still names.
 
     This is for versions that no label records any more, and looks only at services that the
@@ -109,13 +109,13 @@ def _is_back_on_hand_made_secret(
     """Return whether a service is back on a hand-made secret that a good version had replaced."""
     if all(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references):
         return False  # deploys are expected to name the alias
-    version, _ = last_rollout(service, target)
+    version, _ = last_rollout_version_and_time(service, target)
     if version is None or version.quarantined:
         return False  # the hand-made secret may be its rollback target
     return version.is_rollout_complete and version.has_baked(service.id)
 
 
-def _had_file(service: Service, target: SecretTarget) -> bool:
+def _has_service_had_secret_before(service: Service, target: SecretTarget) -> bool:
     for version in target.all_versions:
         if version.is_quarantined_for(service.id):
             continue  # a rollback may have taken the file away
@@ -128,7 +128,7 @@ def _had_file(service: Service, target: SecretTarget) -> bool:
     return False
 
 
-def repair_versions(
+def versions_that_may_repair_spec(
     service: Service, target: SecretTarget, current: SecretVersion | None
 ) -> Iterator[SecretVersion]:
     """Yield the versions that may repair a service's spec, best first.

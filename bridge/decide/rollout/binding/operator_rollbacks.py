@@ -27,12 +27,14 @@ def was_chosen_by_operator(
     version: SecretVersion, service: Service, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether a service has a version because an operator rolled it back."""
-    return _has_chosen_label(version, service.id, swarm) or _spec_shows_manual_rollback(
-        version, service, target
-    )
+    return _is_labelled_as_chosen_by_operator(
+        version, service.id, swarm
+    ) or _spec_shows_manual_rollback(version, service, target)
 
 
-def _has_chosen_label(version: SecretVersion, service_id: str, swarm: SwarmView) -> bool:
+def _is_labelled_as_chosen_by_operator(
+    version: SecretVersion, service_id: str, swarm: SwarmView
+) -> bool:
     return CHOSEN + service_id in swarm.secret_by_id[version.id].labels
 
 
@@ -61,7 +63,9 @@ def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterato
                 or version.id in target.ended
             ):
                 continue
-            if is_retired(version, target) and not _has_chosen_label(version, service.id, swarm):
+            if is_retired(version, target) and not _is_labelled_as_chosen_by_operator(
+                version, service.id, swarm
+            ):
                 why = f"an operator rolled {service.name} back to it"
                 put = {CHOSEN + service.id: timestamp(context.now)}
                 yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
@@ -72,7 +76,7 @@ def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterato
 
 def _obsolete_labels(version: SecretVersion, swarm: SwarmView) -> Iterator[str]:
     for service_id in version.about:
-        if _has_chosen_label(version, service_id, swarm):
+        if _is_labelled_as_chosen_by_operator(version, service_id, swarm):
             service = swarm.service_by_id.get(service_id)
             if service and version.id not in service.secret_ids:
                 yield CHOSEN + service_id

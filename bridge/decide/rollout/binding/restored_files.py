@@ -18,23 +18,27 @@ def why_service_gets_secret(binding: Binding) -> AskedBy:
     return next((mapping.asked_by for mapping in mappings), AskedBy.REFERENCE)
 
 
-def steps_for_restored_file(binding: Binding) -> Steps:
+def steps_when_deploys_remove_secret(binding: Binding) -> Steps:
     """Return the advice for a secret that deploys keep removing and the bridge keeps restoring.
 
     The operator can either add the secret to the stack file, or take it from the service for good.
     """
-    first, *others = _steps_to_take_away(binding)
+    first, *others = _steps_to_remove_secret_from_service(binding)
     take_away = (replace(first, when="the service is to lose the secret", then=False), *others)
     if not binding.service.stack:
         return take_away
     when = "the service still needs the secret"
     if why_service_gets_secret(binding) == AskedBy.REFERENCE:
-        return (*take_away, *_steps_to_keep(binding, when))  # somebody has begun to take it away
+        # somebody has begun to take it away
+        return (*take_away, *_steps_to_add_secret_to_stack_file(binding, when))
     # An overview shows only the first step, so that one names both ways.
-    return (*_steps_to_keep(binding, f"{when} (if not, {first.text})"), *take_away)
+    return (
+        *_steps_to_add_secret_to_stack_file(binding, f"{when} (if not, {first.text})"),
+        *take_away,
+    )
 
 
-def _steps_to_take_away(binding: Binding) -> list[Step]:
+def _steps_to_remove_secret_from_service(binding: Binding) -> list[Step]:
     """Return the advice to take the secret from the service for good, and replace its value."""
     name, service = binding.name, binding.service
     steps = []
@@ -56,7 +60,7 @@ def _steps_to_take_away(binding: Binding) -> list[Step]:
     return steps
 
 
-def _steps_to_keep(binding: Binding, when: str) -> Steps:
+def _steps_to_add_secret_to_stack_file(binding: Binding, when: str) -> Steps:
     """Return the advice to add the secret to the stack file, with the YAML to add."""
     secret, files = binding.target.secret, binding.files
     names = {**secret.names, **dict(secret.aliases)}  # `alias: true` gives the plain names
@@ -66,7 +70,7 @@ def _steps_to_keep(binding: Binding, when: str) -> Steps:
         source = names.get(file.file, secret.name)
         sources.append(f"{source}: {{external: true}}")
         target = file.target or secret.names.get(file.file, secret.name)
-        entries.append(_compose_secret_entry(source, target, file))
+        entries.append(_format_secret_entry_for_stack_file(source, target, file))
     listed = f"[{', '.join(entries)}]"
     declared = f"{{{', '.join(dict.fromkeys(sources))}}}"
     return (
@@ -80,7 +84,9 @@ def _steps_to_keep(binding: Binding, when: str) -> Steps:
     )
 
 
-def _compose_secret_entry(source: str, target: str, file: Reference | FileFields) -> str:
+def _format_secret_entry_for_stack_file(
+    source: str, target: str, file: Reference | FileFields
+) -> str:
     """Return an entry of a service's ``secrets``, without the fields that have their default."""
     fields = [f"source: {source}"]
     if target != source:

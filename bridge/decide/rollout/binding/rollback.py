@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from bridge.decide.versions.commands import to_option_value
+from bridge.decide.versions.commands import rollback_argument_for
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
@@ -36,7 +36,7 @@ from bridge.model.stored.marks import (
     VERSION_ID_KEY,
     Quarantine,
     QuarantineCause,
-    versions_in,
+    version_ids_in_references,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
@@ -98,7 +98,7 @@ class _RollbackInput:
 
 def referenced_version_ids(references: References | None) -> frozenset[str]:
     """Return the ids of the versions that references name."""
-    return versions_in(references or ())
+    return version_ids_in_references(references or ())
 
 
 def _usable_baseline(case: _RollbackInput) -> References | None:
@@ -133,7 +133,7 @@ def _restorable_references(recorded: References, case: _RollbackInput) -> Refere
     A removed Docker secret is replaced by a copy of its bytes. Return None if there is no copy, or
     if the service's spec already has that copy.
     """
-    references = tuple(_existing_reference(ref, case.swarm) for ref in recorded)
+    references = tuple(_redirect_reference_if_secret_removed(ref, case.swarm) for ref in recorded)
     ids = {reference["SecretID"] for reference in references}
     if not all(map(case.swarm.exists, ids)):
         return None
@@ -142,7 +142,9 @@ def _restorable_references(recorded: References, case: _RollbackInput) -> Refere
     return references
 
 
-def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mapping[str, Any]:
+def _redirect_reference_if_secret_removed(
+    reference: Mapping[str, Any], swarm: SwarmView
+) -> Mapping[str, Any]:
     """Return the secret reference, pointed at an identical Docker secret if its own was removed.
 
     A reference to an alias that has since been switched gets the version that the alias held. A
@@ -159,7 +161,7 @@ def _existing_reference(reference: Mapping[str, Any], swarm: SwarmView) -> Mappi
     return {**reference, "SecretID": file.id, "SecretName": file.name, VERSION_ID_KEY: version.id}
 
 
-def _baseline_missing_in_vault(case: _RollbackInput) -> References | None:
+def _baseline_if_missing_in_vault(case: _RollbackInput) -> References | None:
     """Return the baseline as the rollback target if Vault no longer has its versions; else None.
 
     That happens after a restore of Vault, or after the secret's path has changed. The baseline is
@@ -169,7 +171,7 @@ def _baseline_missing_in_vault(case: _RollbackInput) -> References | None:
     return baseline if baseline and referenced_version_ids(baseline) <= gone else None
 
 
-def _running_version(case: _RollbackInput) -> SecretVersion | None:
+def _older_version_still_running(case: _RollbackInput) -> SecretVersion | None:
     """Return an older version that some tasks still run, as the rollback target; else None.
 
     This is for a service whose new tasks cannot start. A rollback to any other version would need
@@ -187,7 +189,7 @@ def _baseline_version(case: _RollbackInput) -> SecretVersion | None:
     return next((version for version in case.older_usable_versions() if version.id in ids), None)
 
 
-def _older_version(case: _RollbackInput) -> SecretVersion | None:
+def _older_version_if_baseline_unusable(case: _RollbackInput) -> SecretVersion | None:
     """Return the best older version as the rollback target, if the baseline cannot serve.
 
     The baseline cannot serve if it is unusable, or if it lacks a file that the service has had
@@ -207,11 +209,11 @@ def _older_version(case: _RollbackInput) -> SecretVersion | None:
     return next(iter(case.older_usable_versions()), None)
 
 
-def _newest_allowed(case: _RollbackInput) -> SecretVersion | None:
+def _newest_allowed_version(case: _RollbackInput) -> SecretVersion | None:
     return case.target.version_for_service(case.service_id)
 
 
-def _good_version_service_failed_on(case: _RollbackInput) -> SecretVersion | None:
+def _good_version_if_service_was_blamed(case: _RollbackInput) -> SecretVersion | None:
     """Return, as the rollback target, a good version whose failure was blamed on the service.
 
     This is needed when Swarm takes the bridge's rollback for a failed update, and returns the
@@ -237,16 +239,16 @@ def _good_version_service_failed_on(case: _RollbackInput) -> SecretVersion | Non
 _Rules = Iterable[Callable[[_RollbackInput], SecretVersion | References | None]]
 
 TARGET_RULES_WHEN_BLOCKED: _Rules = (
-    _baseline_missing_in_vault,
-    _running_version,
+    _baseline_if_missing_in_vault,
+    _older_version_still_running,
     _baseline_version,
-    _older_version,
+    _older_version_if_baseline_unusable,
     _usable_baseline,
 )
 TARGET_RULES_WHEN_QUARANTINED: _Rules = (
-    _baseline_missing_in_vault,
-    _newest_allowed,
-    _good_version_service_failed_on,
+    _baseline_if_missing_in_vault,
+    _newest_allowed_version,
+    _good_version_if_service_was_blamed,
     _usable_baseline,
 )
 
@@ -259,28 +261,33 @@ def rollback_target(
     The first rule that finds a rollback target decides. If the service must leave a quarantined
     version and has nowhere to go, the ``Rollback`` has no target.
     """
-    block, mark = current.block_for(service.id), _quarantine_to_follow(current, service, target)
+    block, mark = (
+        current.blocked_rollout_to(service.id),
+        _quarantine_requiring_rollback(current, service, target),
+    )
     if not (block or mark) or current not in target.mirrors:
         return None
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
     case = _RollbackInput(service, target, current, swarm)
-    target = replace(target, ended=target.ended | _withheld_ids(case))
+    target = replace(target, ended=target.ended | _withheld_version_ids(case))
     case = replace(case, target=target)
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
-        rollback = _first_match(TARGET_RULES_WHEN_BLOCKED, case, block.why)
+        rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
         if rollback and not _restores_expiring_credential(rollback, case):
             return rollback
     if mark is None or is_tried_alone(current, service.id) or _may_stay_or_roll_forward(case):
         return None
-    if rollback := _first_match(TARGET_RULES_WHEN_QUARANTINED, case, mark.why):
+    if rollback := _rollback_from_first_matching_rule(
+        TARGET_RULES_WHEN_QUARANTINED, case, mark.why
+    ):
         return rollback
-    if target.suspect_for(service.id) not in (None, current):
+    if target.suspect_version_to_try(service.id) not in (None, current):
         return None  # without a rollback target, the suspect may be the only cure
     return Rollback(mark.why)  # the service must leave its version, and cannot
 
 
-def _quarantine_to_follow(
+def _quarantine_requiring_rollback(
     current: SecretVersion, service: Service, target: SecretTarget
 ) -> Quarantine | None:
     """Return the quarantine that forces the service to leave its present version, if any."""
@@ -302,12 +309,12 @@ def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> b
     return any(task.running and case.current.id in task.secret_ids for task in tasks)
 
 
-def _withheld_ids(case: _RollbackInput) -> set[str]:
+def _withheld_version_ids(case: _RollbackInput) -> set[str]:
     """Return the ids of the versions to which a service may not be rolled back."""
     service_id, target, current = case.service_id, case.target, case.current
     others = (version for version in target.all_versions if version != current)
     ids = {v.id for v in others if withholding_cause(v, HandoutPurpose.ROLLBACK, case.facts_of(v))}
-    wanted = target.suspect_for(service_id) or target.version_for_service(service_id)
+    wanted = target.suspect_version_to_try(service_id) or target.version_for_service(service_id)
     if wanted and wanted.id in ids:
         # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
         ids |= {
@@ -316,7 +323,9 @@ def _withheld_ids(case: _RollbackInput) -> set[str]:
     return ids
 
 
-def _first_match(rules: _Rules, case: _RollbackInput, why: str) -> Rollback | None:
+def _rollback_from_first_matching_rule(
+    rules: _Rules, case: _RollbackInput, why: str
+) -> Rollback | None:
     for rule in rules:
         choice = rule(case)
         if isinstance(choice, SecretVersion):
@@ -335,7 +344,7 @@ def _may_stay_or_roll_forward(case: _RollbackInput) -> bool:
     It may keep a quarantined version if it returned to that version because an operator's rollback
     failed.
     """
-    newest = _newest_allowed(case)
+    newest = _newest_allowed_version(case)
     newer = (
         newest is not None
         and newest.order >= case.current.order
@@ -443,7 +452,7 @@ def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Ste
     if former == target.rolled_back[0] and not may_hide_a_write:
         return None
     text = f"keep all services on {former.docker_name}, and newer versions out"
-    return Step(text, Command("rollback", to=to_option_value(former, target.mirrors)))
+    return Step(text, Command("rollback", to=rollback_argument_for(former, target.mirrors)))
 
 
 def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:

@@ -43,7 +43,9 @@ _STEPS = (
 )
 
 
-def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[Annotate]:
+def label_versions_that_sealed_vault(
+    bound: _BindingsByService, context: Context
+) -> Iterator[Annotate]:
     """Yield labels that record that Vault stopped answering during a rollout to its own service.
 
     Each label goes on a version that the Vault service is trying, or has just failed on.
@@ -53,7 +55,9 @@ def record_vault_seals(bound: _BindingsByService, context: Context) -> Iterator[
             continue
         for binding in bindings.values():
             for version in binding.target.mirrors:
-                if service.id not in version.sealed and _is_being_tried(version, service, context):
+                if service.id not in version.sealed and _is_version_being_tried(
+                    version, service, context
+                ):
                     why = f"Vault is sealed or unreachable since {service.name} was rolled to it"
                     put = {SEALED + service.id: timestamp(context.now)}
                     yield Annotate.for_version(
@@ -77,7 +81,7 @@ def hold_vault_service_after_seal(
         if sealing:
             first = sealing[min(sealing)]
             held[service.id] = {
-                name: _with_hold(binding, sealing.get(name, first))
+                name: _with_hold_against_vault_restart(binding, sealing.get(name, first))
                 for name, binding in bindings.items()
             }
     return held
@@ -99,7 +103,7 @@ def _is_vault_unreachable(binding: Binding, context: Context) -> bool:
     return isinstance(answer, Unreadable) and answer.reason == Reason.VAULT_UNREACHABLE
 
 
-def _is_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
+def _is_version_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
     if version.is_gone:
         return False  # there is no Docker secret to label
     if failure := version.failed_or_blocked_at(service.id):
@@ -108,7 +112,7 @@ def _is_being_tried(version: SecretVersion, service: Service, context: Context) 
     return version.is_rolling_forward_to(service.id) and version.id in service.secret_ids
 
 
-def _with_hold(binding: Binding, sealing: SecretVersion) -> Binding:
+def _with_hold_against_vault_restart(binding: Binding, sealing: SecretVersion) -> Binding:
     """Return a Vault server's binding with a hold, since an update would restart and seal it.
 
     ``sealing`` is the version whose failed rollout sealed Vault before. Even the replacement of an

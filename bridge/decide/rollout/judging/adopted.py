@@ -15,7 +15,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 
 
-def lift_adoption_quarantines(rollout: ServiceRollout) -> None:
+def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
     """Lift the quarantine that an adoption put on a version, if the service now runs on it."""
     service = rollout.service
     for binding in rollout.bindings.values():
@@ -26,12 +26,12 @@ def lift_adoption_quarantines(rollout: ServiceRollout) -> None:
             continue
         # A rollback from the next version must return to this one, however young its tasks are.
         is_baseline = binding.swap is not None and not binding.is_rollback
-        if is_baseline or _has_stayed_up_on(rollout, current):
+        if is_baseline or _has_stayed_up_on_version(rollout, current):
             why = f"somebody has given it to {service.name}, which the adoption had left alone"
             records.lift_quarantine(rollout, current, why)
 
 
-def _has_stayed_up_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_stayed_up_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     service = rollout.service
     if service.update in UPDATE_IN_PROGRESS:
         return False

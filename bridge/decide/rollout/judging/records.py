@@ -15,12 +15,15 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.judging.recovery import count_of_tries, is_retry_without_verdict
+from bridge.decide.rollout.judging.recovery import highest_retry_count, is_retry_without_verdict
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.jobs import count_before_scaling
-from bridge.decide.rollout.situations.own_outage import last_up_before_update, was_up_label
-from bridge.decide.services.trials import irregular_exits
+from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
+from bridge.decide.rollout.situations.own_outage import (
+    label_saying_service_was_up,
+    time_last_up_before_update,
+)
+from bridge.decide.services.trials import tasks_with_unexpected_exits
 from bridge.decide.services.unstarted import StartObstacle
 from bridge.decide.services.worker_guess import longest_known_uptime
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
@@ -52,7 +55,7 @@ REASON_BY_QUARANTINE_CAUSE = {
 }
 
 
-def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
+def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     """Yield the label writes that must precede the service's next update (I10).
 
     A rollout record that is already stored with the same content is not written again.
@@ -65,10 +68,10 @@ def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         version = binding.wanted
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
-        record = _new_record(rollout, binding, version, run, uptime)
+        record = _new_rollout_record(rollout, binding, version, run, uptime)
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
-        put = {ROLL + service.id: record.write(), **was_up_label(rollout, binding)}
+        put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
         if latest and is_retry_of_blocked_rollout(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
@@ -81,7 +84,7 @@ def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
                 at,
                 why,
                 tried=True,
-                tries=_tries_including_this_one(rollout, binding, version),
+                tries=_retries_including_this_update(rollout, binding, version),
             )
             put[quarantine_label_name(service.id)] = suspect.write()
         written = version.open_record(service.id)
@@ -90,7 +93,7 @@ def records_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
             yield Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put)
 
 
-def _tries_including_this_one(
+def _retries_including_this_update(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion
 ) -> UndecidedTries | None:
     """Return the record of how often the service has retried a version that has no verdict.
@@ -99,13 +102,13 @@ def _tries_including_this_one(
     None if there is none.
     """
     service = rollout.service
-    tries = version.tries_on(service.id)
+    tries = version.retry_record_for(service.id)
     if tries is None or not is_retry_without_verdict(binding):
         return tries
     return UndecidedTries(
         frame=service.frame,
         at=timestamp(rollout.context.now),
-        count=count_of_tries(rollout) + 1,
+        count=highest_retry_count(rollout) + 1,
         on_healthy=tries.on_healthy + (not binding.may_end_outage),
         is_late=tries.is_late,
     )
@@ -124,7 +127,9 @@ def is_retry_of_blocked_rollout(binding: Binding) -> bool:
     return binding.service.id in binding.wanted.blocks  # the repair itself was blocked
 
 
-def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> RollRecord | None:
+def _rollout_record_if_unproven(
+    rollout: ServiceRollout, version: SecretVersion | None
+) -> RollRecord | None:
     """Return the rollout record of a version that the service has yet to prove; otherwise None.
 
     A version that the service proves in this cycle counts as proved.
@@ -135,10 +140,10 @@ def _unproven_record(rollout: ServiceRollout, version: SecretVersion | None) -> 
     closing = {note.secret_id for note in rollout.notes if note.reason == Reason.CONVERGED}
     if version.id in closing and service.desired_tasks and not service.is_job:
         return None
-    return version.unproven_record(service.id)
+    return version.record_of_unproved_rollout(service.id)
 
 
-def _new_record(
+def _new_rollout_record(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float, uptime: int
 ) -> RollRecord:
     """Return the rollout record for the service's next update.
@@ -150,7 +155,7 @@ def _new_record(
     version's rollout.
     """
     service, swarm = rollout.service, rollout.context.swarm
-    replaced = _unproven_record(rollout, binding.current)
+    replaced = _rollout_record_if_unproven(rollout, binding.current)
     inherited = None
     if replaced and binding.current and _is_baseline_inherited(replaced, binding.current):
         inherited = replaced.before
@@ -159,7 +164,7 @@ def _new_record(
         index=service.index,
         at=timestamp(rollout.context.now),
         frame=service.frame,
-        unhealthy=_fails_before_update(rollout, binding, version),
+        unhealthy=_is_already_failing_before_update(rollout, binding, version),
         started=service.update_started,
         baked=version.has_baked(service.id),
         run=run,
@@ -167,7 +172,7 @@ def _new_record(
         uptime=uptime,
         scaled_from=service.count
         if rollout.is_treated_as_job
-        else count_before_scaling(service, swarm),
+        else replicas_before_scaling_to_zero(service, swarm),
     )
     if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
@@ -179,7 +184,9 @@ def _new_record(
         record = replace(record, unhealthy=replaced.unhealthy)  # as it was before that rollout
     present = tuple(ref.recorded() for ref in binding.files.references)
     before = present if inherited is None else inherited
-    return replace(record, before=before, repairs=_repairs_drift(binding, version))
+    return replace(
+        record, before=before, repairs=_restores_version_taken_from_service(binding, version)
+    )
 
 
 def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
@@ -197,7 +204,9 @@ def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
     return not (record.before and version.removed)
 
 
-def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: SecretVersion) -> bool:
+def _is_already_failing_before_update(
+    rollout: ServiceRollout, binding: Binding, version: SecretVersion
+) -> bool:
     """Return whether the service is already failing before its update.
 
     A failure after the update is then no evidence against the version.
@@ -208,19 +217,19 @@ def _fails_before_update(rollout: ServiceRollout, binding: Binding, version: Sec
         return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
     is_down = history.is_down() and not rollout.status.changes
-    if not (rollout.lacks_tasks_outside_update or is_down):
+    if not (rollout.lacks_tasks_while_not_updating or is_down):
         if version.leased or rollout.status.changes:
             return False
         # all tasks may be up between two crashes
         loop = history.failure_loop_to_report(context.now)
         return loop is not None and loop.latest.seen > context.now - RECOVERY_PERIOD
-    if not history.is_missing_task_starting():
+    if not history.is_task_starting_without_failure():
         return True
     if rollout.is_scaling_up:
         return False
     # If this version made tasks exit before a deploy undid its rollout, the missing tasks are its
     # own doing, and must not excuse it.
-    return not (binding.on_alias and irregular_exits(service, version, context))
+    return not (binding.on_alias and tasks_with_unexpected_exits(service, version, context))
 
 
 def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
@@ -236,19 +245,21 @@ def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
     )
 
 
-def _repairs_drift(binding: Binding, version: SecretVersion) -> bool:
+def _restores_version_taken_from_service(binding: Binding, version: SecretVersion) -> bool:
     """Return whether the update only restores a version that somebody took from the service."""
     service_id = binding.service.id
     if binding.current == version or version.pending_request_for(service_id):
         return False
     record = version.open_record(service_id)
-    had_version = version.finished_rollout_to(service_id) and not version.untried_record(service_id)
+    had_version = version.finished_rollout_to(
+        service_id
+    ) and not version.record_if_no_task_ran_and_not_good(service_id)
     return (
         bool(record and record.repairs) or had_version or binding.has_lost_file or binding.is_repair
     )
 
 
-def has_lost_wanted_version(binding: Binding) -> bool:
+def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
     """Return whether the bridge gave the service the wanted version, and that was undone."""
     wanted, current, service_id = binding.wanted, binding.current, binding.service.id
     record = wanted.records.get(service_id) if wanted else None
@@ -262,7 +273,7 @@ def has_lost_wanted_version(binding: Binding) -> bool:
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
-def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
+def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
     """Reopen the rollout record of a service that was updated at 0 replicas, and now has tasks."""
     service, version = rollout.service, change.version
     record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
@@ -276,7 +287,7 @@ def reopen_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange
     return SecretChange(version, record)
 
 
-def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
+def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
     """Mark a rollout as done, and drop the labels of the service's failures on that version.
 
     For a job or a service at 0 replicas, the record also says that no task has tried the version.
@@ -295,7 +306,7 @@ def close_record(rollout: ServiceRollout, change: SecretChange) -> None:
         drop |= {quarantine_label_name(service.id)}
     if service.id in version.blocks:
         drop |= {BLOCKED + service.id}
-    if last_up_before_update(version, service.id) is not None:
+    if time_last_up_before_update(version, service.id) is not None:
         drop |= {WAS_UP + service.id}
     rollout.notes.append(
         Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop)
@@ -317,7 +328,7 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
             )
 
 
-def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
+def record_that_deploys_interrupt_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Note in the rollout record that deploys keep replacing the new tasks before they are up.
 
     Only the leading bridge has seen that happen, so the `status` command must read it from the
@@ -332,7 +343,7 @@ def record_blocked_starts(rollout: ServiceRollout, version: SecretVersion) -> No
         )
 
 
-def drop_record_to_retry(
+def drop_rollout_record_to_retry(
     rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str
 ) -> None:
     """Drop the service's rollout record, so that the version is rolled out to it again."""
@@ -361,16 +372,16 @@ def quarantine(
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
     # A ``FAILURE`` stores tries too, since the former version may yet fail as well.
-    if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement(
+    if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement_credential(
         version, rollout
     ):
-        tries = version.tries_on(service.id) or UndecidedTries(frame=service.frame, at=at)
+        tries = version.retry_record_for(service.id) or UndecidedTries(frame=service.frame, at=at)
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
     put = {quarantine_label_name("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"
     drop: frozenset[str] = frozenset()
-    if version.gets_more_tries_under(mark) and "" in version.failed_services:
+    if version.is_retried_despite(mark) and "" in version.failed_services:
         drop = frozenset({quarantine_label_name()})  # `on_failure: all` applies to a verdict
     rollout.notes.append(
         Annotate.for_version(
@@ -379,7 +390,7 @@ def quarantine(
     )
 
 
-def _can_issue_replacement(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def _can_issue_replacement_credential(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether another credential can surely be issued if a service fails on this one."""
     if not version.leased:
         return False
@@ -419,7 +430,7 @@ def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -
     )
 
 
-def mark_blocked(
+def label_that_tasks_cannot_start(
     rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, back: bool
 ) -> None:
     """Label a version to say that the service's new tasks could not start.
@@ -427,7 +438,7 @@ def mark_blocked(
     ``back`` says whether the service is to be rolled back.
     """
     service = rollout.service
-    existing = version.block_for(service.id)
+    existing = version.blocked_rollout_to(service.id)
     if existing and existing.reason == cause.reason and (back or not existing.back):
         # Already marked. If the label says to stay, getting tasks later causes no rollback.
         return
@@ -442,7 +453,7 @@ def mark_blocked(
         why=cause.why,
         at=timestamp(rollout.context.now),
         tries=tries,
-        seen=unblocking_fingerprint(rollout),
+        seen=hash_of_task_start_conditions(rollout),
         back=back,
         short_run=cause.short_run,
     )
@@ -470,7 +481,7 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
     return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
 
 
-def unblocking_fingerprint(rollout: ServiceRollout) -> str:
+def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
     """Return a hash of the nodes, the service's spec and its entries in the configuration.
 
     If the hash changes, tasks that could not start may now be able to, so their rollout is retried
@@ -489,7 +500,9 @@ def was_file_field_update_reverted(version: SecretVersion, service: Service) -> 
     record = version.open_record(service.id)
     if record is None or record.baseline_ids != {version.id}:
         return False
-    return service.update in ROLLED_BACK and SecretChange(version, record).was_sent(service)
+    return service.update in ROLLED_BACK and SecretChange(
+        version, record
+    ).has_service_update_started(service)
 
 
 def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -> float | None:
@@ -518,7 +531,7 @@ def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
     return max(times, default=None)
 
 
-def drop_abandoned_records(
+def drop_abandoned_rollout_records(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Drop the open rollout records that no service needs any more; they would never close."""
@@ -531,14 +544,14 @@ def drop_abandoned_records(
         for rollout in rollouts:
             binding = rollout.bindings[target.secret.name]
             is_repair = (binding.is_repair or binding.may_end_outage) and binding.wanted == version
-            if is_repair or _needs_record(rollout.service, version, target):
+            if is_repair or _needs_rollout_record(rollout.service, version, target):
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):
             why = "the records of its abandoned rollouts are removed"
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
-def _needs_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
+def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     """Return whether a service still needs its open rollout record on a version.
 
     It does while it has the version or should get it. The record also stays while Swarm may roll
@@ -549,11 +562,11 @@ def _needs_record(service: Service, version: SecretVersion, target: SecretTarget
     is_open = any(
         v.open_record(service.id) for v in target.all_versions if v.id in service.secret_ids
     )
-    wanted = target.suspect_for(service.id) or target.version_for_service(service.id)
+    wanted = target.suspect_version_to_try(service.id) or target.version_for_service(service.id)
     return wanted == version or (is_open and version.id in (service.previous or ()))
 
 
-def drop_obsolete_blocks(
+def drop_obsolete_blocked_labels(
     target: SecretTarget, rollouts: Sequence[ServiceRollout]
 ) -> Iterator[Annotate]:
     """Drop the outdated ``blocked`` labels, which say that a service's tasks could not start.
@@ -587,18 +600,18 @@ def _needs_blocked_label(service: Service, version: SecretVersion, target: Secre
 
 
 # Former names, which are released.
-write_ahead = records_before_update
-was_sent_back = has_lost_wanted_version
-reopen = reopen_record
-close = close_record
+write_ahead = label_writes_before_update
+was_sent_back = was_rollout_of_wanted_version_undone
+reopen = reopen_rollout_record
+close = close_rollout_record
 note_skipped = record_skipped_rollouts
-start_over = drop_record_to_retry
+start_over = drop_rollout_record_to_retry
 release = lift_manual_rollback_quarantine
-block = mark_blocked
+block = label_that_tasks_cannot_start
 latest_block = latest_blocked_rollout
-surroundings = unblocking_fingerprint
+surroundings = hash_of_task_start_conditions
 reverted_fields = was_file_field_update_reverted
 changed_at = last_rollout_event_at
 closed_at = last_bake_finished_at
-records_over = drop_abandoned_records
-blocks_over = drop_obsolete_blocks
+records_over = drop_abandoned_rollout_records
+blocks_over = drop_obsolete_blocked_labels

@@ -17,7 +17,7 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.own_outage import last_up_before_update
+from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
@@ -45,7 +45,7 @@ STEPS_WITHOUT_VERDICT: Steps = (
 )
 
 
-def steps_without_verdict(rollout: ServiceRollout, version: SecretVersion) -> Steps:
+def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the advice for a service that fails both on the version and on the former one."""
     release_steps = steps_for_broken_release(rollout, version)
     if not release_steps:
@@ -60,7 +60,7 @@ def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) ->
 
     Return no steps if the service was up before it got the version, or has stayed up since.
     """
-    if last_up_before_update(version, rollout.service.id) is not None or rollout.has_stayed_up:
+    if time_last_up_before_update(version, rollout.service.id) is not None or rollout.has_stayed_up:
         return ()
     when = "a release has broken the service (Swarm's own rollback no longer leads there)"
     return (Step("deploy the former release", when=when),)
@@ -81,9 +81,9 @@ def steps_to_restart(rollout: ServiceRollout) -> Steps:
 def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether a service was up before a version, and now fails with it and without it."""
     service = rollout.service
-    tries = version.tries_on(service.id)
+    tries = version.retry_record_for(service.id)
     if not (
-        version.is_undecided_for(service.id)
+        version.awaits_retry_for_verdict(service.id)
         or version.is_quarantined_for(service.id, QuarantineCause.SERVICE)
     ):
         return False
@@ -91,7 +91,7 @@ def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRo
         return True  # until its verdict has returned
     if tries and not service.matches_template_hash(tries.frame):
         return False  # a release has ended its tries
-    return last_up_before_update(version, service.id) is not None and not rollout.has_stayed_up
+    return time_last_up_before_update(version, service.id) is not None and not rollout.has_stayed_up
 
 
 def is_retry_without_verdict(binding: Binding) -> bool:
@@ -101,10 +101,10 @@ def is_retry_without_verdict(binding: Binding) -> bool:
     """
     if not (binding.alone and binding.wanted):
         return False
-    return binding.may_end_outage or binding.wanted.is_undecided_for(binding.service.id)
+    return binding.may_end_outage or binding.wanted.awaits_retry_for_verdict(binding.service.id)
 
 
-def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
+def hold_retries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the retries that are not yet due, of versions whose failure led to no verdict."""
     tries = [
         b
@@ -113,7 +113,9 @@ def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
     ]
     if not tries:
         return
-    repairs = _outage_retries_due(rollout, [binding for binding in tries if binding.may_end_outage])
+    repairs = _retries_due_during_outage(
+        rollout, [binding for binding in tries if binding.may_end_outage]
+    )
     for binding in tries:
         is_due = (
             binding in repairs
@@ -121,7 +123,7 @@ def hold_tries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
             else _may_retry_on_healthy_service(rollout, binding)
         )
         if binding.wanted and not is_due:
-            steps = steps_without_verdict(rollout, binding.wanted)
+            steps = steps_when_both_versions_fail(rollout, binding.wanted)
             until = _next_try_at(rollout, binding)
             message = f"it has failed on both versions. {next_try_message(rollout, binding)}"
             yield binding.make_hold(Reason.TRIED_ALONE, message, until=until, steps=steps)
@@ -137,11 +139,13 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
 
 def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether a failed version gets no further retry while the service is healthy."""
-    tries = version.tries_on(rollout.service.id)
+    tries = version.retry_record_for(rollout.service.id)
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
-def _outage_retries_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> Sequence[Binding]:
+def _retries_due_during_outage(
+    rollout: ServiceRollout, repairs: Sequence[Binding]
+) -> Sequence[Binding]:
     """Return which failed versions a service that is down retries now; empty if no retry is due.
 
     ``repairs`` are the changes that may end the outage. With two of them, A and B, successive
@@ -151,29 +155,31 @@ def _outage_retries_due(rollout: ServiceRollout, repairs: Sequence[Binding]) -> 
     if not repairs or now < _earliest_next_try(rollout, repairs[0]):
         return ()
     if any(
-        not (binding.alone or _was_rollback_undone_since_try(rollout, binding))
+        not (binding.alone or _was_rollback_undone_since_last_retry(rollout, binding))
         for binding in rollout.ready
     ):
         return ()  # a rollback, or a value that it has not had yet, comes first
     if rollout.is_in_progress and not rollout.status.only_rolls_back:
         return ()
-    if not rollout.history.is_between_attempts(now):
+    if not rollout.history.is_failing_slot_awaiting_next_task(now):
         rollout.wake.append(int(now) + 1)  # no event announces the next failure
         return ()
     # Any of several may be bad, and any of their former values revoked: all, then each alone.
     choices = [repairs, *([binding] for binding in repairs)]
-    count = count_of_tries(rollout)
+    count = highest_retry_count(rollout)
     # A version that has failed in this cycle is one more choice, but only after its rollback.
     # Without that wait, two versions would take turns for ever, and never be tried together.
     # A new suspect does not wait: it has failed in company, and is owed a try alone.
     is_turn_of_all = rollout.verdict_pending and count % (len(choices) + 1) == 0
     service_id = rollout.service.id
-    if is_turn_of_all and all(b.wanted and b.wanted.is_undecided_for(service_id) for b in repairs):
+    if is_turn_of_all and all(
+        b.wanted and b.wanted.awaits_retry_for_verdict(service_id) for b in repairs
+    ):
         return ()
     return choices[count % len(choices)]
 
 
-def _was_rollback_undone_since_try(rollout: ServiceRollout, binding: Binding) -> bool:
+def _was_rollback_undone_since_last_retry(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether Swarm has undone a rollback that the bridge sent after the latest retry.
 
     The rollback is then due again, but need not come before the next try.
@@ -184,23 +190,25 @@ def _was_rollback_undone_since_try(rollout: ServiceRollout, binding: Binding) ->
     return any(sent_at > _latest_try_at(rollout) for sent_at in sent_times)
 
 
-def _open_tries(rollout: ServiceRollout) -> Iterator[UndecidedTries]:
+def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[UndecidedTries]:
     for binding in rollout.bindings.values():
         if (
             binding.alone
             and binding.wanted
-            and (tries := binding.wanted.tries_on(rollout.service.id))
+            and (tries := binding.wanted.retry_record_for(rollout.service.id))
         ):
             yield tries
 
 
-def count_of_tries(rollout: ServiceRollout) -> int:
+def highest_retry_count(rollout: ServiceRollout) -> int:
     """Return the highest number of retries among the service's versions without a verdict."""
-    return max((tries.count for tries in _open_tries(rollout)), default=0)
+    return max((tries.count for tries in _retry_records_of_service(rollout)), default=0)
 
 
 def _latest_try_at(rollout: ServiceRollout) -> float:
-    return max((parse_seconds(tries.at) for tries in _open_tries(rollout)), default=0.0)
+    return max(
+        (parse_seconds(tries.at) for tries in _retry_records_of_service(rollout)), default=0.0
+    )
 
 
 def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
@@ -208,8 +216,8 @@ def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
     if latest > rollout.context.now + MAX_TRY_DELAY:
         return 0.0  # a clock was set back
     if not binding.may_end_outage:
-        return latest + rollout.history.steady_after
-    count = count_of_tries(rollout)
+        return latest + rollout.history.seconds_until_task_is_steady
+    count = highest_retry_count(rollout)
     if count <= TRIES_BEFORE_BACKOFF:
         return latest + (SHORT_TRY_DELAY if count else FIRST_TRY_DELAY)
     return latest + backoff_delay(count - TRIES_BEFORE_BACKOFF, 2 * SHORT_TRY_DELAY, MAX_TRY_DELAY)
@@ -225,7 +233,7 @@ def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
     if not binding.may_end_outage:
         if len(starts) < rollout.service.desired_tasks:
             return None
-        at = max(at, max(starts, default=0.0) + rollout.history.steady_after)
+        at = max(at, max(starts, default=0.0) + rollout.history.seconds_until_task_is_steady)
     return at if at > rollout.context.now else None
 
 
@@ -234,7 +242,7 @@ def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_try_at(rollout, binding)
-    when = f"once all tasks have stayed up for {rollout.history.steady_after:g} s"
+    when = f"once all tasks have stayed up for {rollout.history.seconds_until_task_is_steady:g} s"
     if binding.may_end_outage and at:
         when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
     elif binding.may_end_outage:
@@ -259,7 +267,7 @@ def swarm_undid_rollback(binding: Binding) -> bool:
     )
 
 
-def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
+def is_retried_while_rollback_is_due(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether new tasks are giving a failed version another try before its rollback.
 
     This concerns a version whose failure has no verdict yet. It gets such a try if Swarm has undone
@@ -272,7 +280,7 @@ def is_tried_despite_due_rollback(rollout: ServiceRollout, binding: Binding) -> 
     if not (binding.is_rollback and current and current.has_a_try_left(service_id)):
         return False
     # Another secret's version has reached the failing service since, and may be the cure.
-    tries = current.tries_on(service_id)
+    tries = current.retry_record_for(service_id)
     for change in rollout.status.changes:
         may_cure = tries is not None and change.began_on_failing_service_since(
             parse_seconds(tries.at)
@@ -288,15 +296,15 @@ def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) 
     The hold ends when another task fails.
     """
     service, current, wanted = rollout.service, binding.current, binding.wanted
-    if not (binding.is_rollback and current and wanted and current.tries_on(service.id)):
+    if not (binding.is_rollback and current and wanted and current.retry_record_for(service.id)):
         return None
-    by_deploy = binding.on_alias and current.is_undecided_for(service.id)
-    if not (is_tried_despite_due_rollback(rollout, binding) or by_deploy):
+    by_deploy = binding.on_alias and current.awaits_retry_for_verdict(service.id)
+    if not (is_retried_while_rollback_is_due(rollout, binding) or by_deploy):
         return None
     now = rollout.context.now
-    if rollout.history.is_between_attempts(now) or rollout.observed.refuted:
+    if rollout.history.is_failing_slot_awaiting_next_task(now) or rollout.observed.refuted:
         return None
-    if rollout.status.lacks_tasks and now >= rollout.overdue_at:
+    if rollout.status.lacks_tasks and now >= rollout.update_overdue_at:
         return None
     message = (
         f"the cause may lie elsewhere, so {current.docker_name} is rolled back to"
@@ -322,7 +330,7 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
     return not any(version.rolled_back for target in targets for version in target.mirrors)
 
 
-def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
+def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
     """Return the action that resumes an update which Swarm paused, once all tasks have stayed up.
 
     This applies to the retry of a failed version, and to the bridge's own rollback. No version can
@@ -334,7 +342,7 @@ def resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
     token = timestamp(service.update_started)
     is_rolled_back = _is_rolled_back_after_failure(rollout)
     for version in rollout.versions:
-        tries = version.tries_on(service.id)
+        tries = version.retry_record_for(service.id)
         is_open = (
             tries
             and service.matches_template_hash(tries.frame)

@@ -13,20 +13,20 @@ from collections.abc import Sequence
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.verdict import FailedUpdate, judge_failed_update
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import blamed_task_exited_with_0
+from bridge.decide.services.hung import did_exit_with_0_stop_update
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import last_error
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     has_baked_between_deploys,
-    irregular_exits,
     needs_proof_beyond_bake,
+    tasks_with_unexpected_exits,
 )
 from bridge.decide.services.unstarted import (
     EXIT_WITHIN_MONITOR_MESSAGE,
     start_error_behind_rollback,
 )
-from bridge.decide.versions.failing import crashes_after_rollout
+from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
@@ -40,11 +40,11 @@ def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
     """Judge the rollouts that Swarm, an operator or a deploy has undone."""
     service = rollout.service
     if service.update not in ROLLED_BACK:
-        judge_undone_by_deploy(rollout)
+        judge_rollouts_undone_by_deploy(rollout)
     elif service.previous is None:  # only an operator's rollback leaves a PreviousSpec
         judge_swarm_rollback(rollout)
     else:
-        follow_manual_rollback(rollout, service.previous)
+        quarantine_after_manual_rollback(rollout, service.previous)
 
 
 def judge_swarm_rollback(rollout: ServiceRollout) -> None:
@@ -55,8 +55,8 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     service, tasks = rollout.service, rollout.observed.tasks
     changes = [
         change
-        for change in _changes_that_left_spec(rollout)
-        if not change.record.done and change.was_sent(service)
+        for change in _changes_no_longer_in_spec(rollout)
+        if not change.record.done and change.has_service_update_started(service)
     ]
     if not changes:
         return
@@ -67,12 +67,12 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     start_error = start_error_behind_rollback(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
     is_worker = has_had_runs or service.configured_kind == ServiceKind.WORKER
-    short_run = is_worker and blamed_task_exited_with_0(service, rollout.observed)
+    short_run = is_worker and did_exit_with_0_stop_update(service, rollout.observed)
     if short_run:
         # no task has failed, and Swarm would roll any version back
         start_error = EXIT_WITHIN_MONITOR_MESSAGE
     if not start_error:
-        changes += _changes_awaiting_credential(rollout, changes)
+        changes += _changes_awaiting_valid_credential(rollout, changes)
     judge_failed_update(
         FailedUpdate(
             rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run
@@ -80,7 +80,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     )
 
 
-def _changes_awaiting_credential(
+def _changes_awaiting_valid_credential(
     rollout: ServiceRollout, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
     """Return the service's other open rollouts that must get a verdict after Swarm's rollback.
@@ -101,7 +101,7 @@ def _changes_awaiting_credential(
     ]
 
 
-def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
+def judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
     """Judge the rollouts that a deploy has undone by putting the service back on the alias.
 
     The deploy itself is no evidence against a version. The rollout has failed only if at least two
@@ -111,7 +111,7 @@ def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
         return
     failed: list[SecretChange] = []
     failed_tasks: list[Task] = []
-    for change in _changes_that_left_spec(rollout):
+    for change in _changes_no_longer_in_spec(rollout):
         if not (
             rollout.bindings[change.secret].on_alias and _was_undone_by_deploy(rollout, change)
         ):
@@ -119,12 +119,12 @@ def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
         rollout.cut_short = change.matches_task_template(rollout.service)
         if change.version.is_rollout_complete:
             continue
-        exited_tasks = _exits_with_working_credentials(rollout, change.version)
+        exited_tasks = _tasks_exited_despite_valid_credentials(rollout, change.version)
         if len(exited_tasks) > 1:
             failed.append(change)
             failed_tasks += exited_tasks
         else:
-            _close_or_restart_interrupted(rollout, change)
+            _finish_or_restart_undone_rollout(rollout, change)
     if failed:
         # Deploys may come too often for Swarm's verdict, or erase it.
         failed_ids = frozenset(change.version.id for change in failed)
@@ -133,7 +133,9 @@ def judge_undone_by_deploy(rollout: ServiceRollout) -> None:
         judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
 
 
-def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVersion) -> list[Task]:
+def _tasks_exited_despite_valid_credentials(
+    rollout: ServiceRollout, version: SecretVersion
+) -> list[Task]:
     """Return the tasks that exited unexpectedly on a version.
 
     Tasks that also had an invalid credential of another secret are left out.
@@ -142,7 +144,7 @@ def _exits_with_working_credentials(rollout: ServiceRollout, version: SecretVers
     for binding in rollout.bindings.values():
         if binding.name != version.secret:
             ended_ids |= binding.target.ended
-    exits = irregular_exits(rollout.service, version, rollout.context)
+    exits = tasks_with_unexpected_exits(rollout.service, version, rollout.context)
     return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
 
@@ -158,12 +160,12 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
         return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
         return change.record.index != service.index
-    return not version.is_rollout_complete and crashes_after_rollout(
+    return not version.is_rollout_complete and is_crashing_after_rollout(
         service, version, context.swarm, context.now
     )
 
 
-def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange) -> None:
+def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretChange) -> None:
     """Finish, continue or restart a rollout that a deploy has undone.
 
     Finish it if the tasks have baked between deploys, and no further proof is needed. Keep its
@@ -185,7 +187,7 @@ def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange)
         service, context
     )
     if has_baked and not needs_verification and rollout.bindings[change.secret].wanted == version:
-        records.close_record(rollout, change)
+        records.close_rollout_record(rollout, change)
         rollout.reverted.add(change.secret)
         rollout.report(
             change.secret,
@@ -199,10 +201,10 @@ def _close_or_restart_interrupted(rollout: ServiceRollout, change: SecretChange)
     if change.was_unhealthy and not rollout.has_stayed_up:
         return  # only the record still shows that the service failed before this version
     why = f"a deploy has sent {service.name} back to the alias"
-    records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
+    records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
 
 
-def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
+def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
     """Quarantine the versions that an operator has left with ``docker service rollback``.
 
     A second rollback brings those versions back, and lifts their quarantine.
@@ -214,13 +216,13 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
         mark = version.asides.get(rollout.service.id)
         if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
-            for restored in (version, *_skipped_versions(version, rollout)):
+            for restored in (version, *_later_versions_skipped_for_same_value(version, rollout)):
                 records.lift_manual_rollback_quarantine(rollout, restored)
             rollout.reverted.add(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
-    left = [c.version for c in _changes_that_left_spec(rollout) if not c.record.repairs]
-    for version in (*left, *_deployed_after_adoption(rollout)):
+    left = [c.version for c in _changes_no_longer_in_spec(rollout) if not c.record.repairs]
+    for version in (*left, *_versions_deployed_after_adoption(rollout)):
         if _is_rejected_by_operator(rollout, version, previous):
             binding = rollout.bindings[version.secret]
             why = "an operator rolled the service back"
@@ -231,7 +233,7 @@ def follow_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) ->
             rollout.reverted.add(version.secret)
 
 
-def _deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
+def _versions_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
     """Return the versions that the service may have had from a deploy, without the bridge's record.
 
     Only secrets for which the service now has an adopted version are considered. The versions
@@ -275,12 +277,14 @@ def _was_in_previous_spec(
     for other in rollout.bindings[version.secret].target.mirrors:
         if other.id not in previous:
             continue
-        if other == version or version in _skipped_versions(other, rollout):
+        if other == version or version in _later_versions_skipped_for_same_value(other, rollout):
             return True
     return False
 
 
-def _skipped_versions(version: SecretVersion, rollout: ServiceRollout) -> list[SecretVersion]:
+def _later_versions_skipped_for_same_value(
+    version: SecretVersion, rollout: ServiceRollout
+) -> list[SecretVersion]:
     """Return the later versions that needed no update of the service, having the same value."""
     kept_ids = {file.id for file in version.files.values()}
     skipped = []
@@ -291,7 +295,7 @@ def _skipped_versions(version: SecretVersion, rollout: ServiceRollout) -> list[S
     return skipped
 
 
-def _changes_that_left_spec(rollout: ServiceRollout) -> list[SecretChange]:
+def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
     """Return the recorded rollouts whose version is no longer in the spec, and has no verdict."""
     service = rollout.service
     changes = []
@@ -309,4 +313,5 @@ def _changes_that_left_spec(rollout: ServiceRollout) -> list[SecretChange]:
 
 
 # Former names, which are released.
-judge_cut_short = judge_undone_by_deploy
+follow_manual_rollback = quarantine_after_manual_rollback
+judge_cut_short = judge_rollouts_undone_by_deploy

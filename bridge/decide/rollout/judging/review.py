@@ -40,13 +40,13 @@ def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
             if mark is None or not _is_verdict_reviewable(mark, version, rollout):
                 continue
             if mark.is_undecided:
-                _finalise_if_no_tries_left(rollout, binding, version, mark)
+                _finalise_quarantine_after_last_retry(rollout, binding, version, mark)
             elif (
                 mark.by == QuarantineCause.FAILURE
                 or mark.tried
                 or _blames_service_on_good_version(version, mark)
             ):
-                _review_quarantine(rollout, binding, version, mark, phase)
+                _finalise_or_withdraw_verdict(rollout, binding, version, mark, phase)
 
 
 def _is_verdict_reviewable(
@@ -74,7 +74,7 @@ def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) ->
     return mark.by == QuarantineCause.SERVICE and version.is_rollout_complete and not version.leased
 
 
-def _finalise_if_no_tries_left(
+def _finalise_quarantine_after_last_retry(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, mark: Quarantine
 ) -> None:
     if binding.alone and recovery.has_no_tries_left(version, rollout) and rollout.has_stayed_up:
@@ -88,7 +88,7 @@ def _finalise_if_no_tries_left(
         records.make_quarantine_final(rollout, version, Quarantine(by, mark.at, why))
 
 
-def _review_quarantine(
+def _finalise_or_withdraw_verdict(
     rollout: ServiceRollout,
     binding: Binding,
     version: SecretVersion,
@@ -148,10 +148,14 @@ def _tasks_since_failure(
     tried = (task.created for task in tasks if version.id in task.secret_ids)
     failed_at = max(tried, default=parse_seconds(mark.at))
     later = (t for t in tasks if t.created >= failed_at and version.id not in t.secret_ids)
-    return [task for task in later if all(_is_proven(id_, rollout) for id_ in task.secret_ids)]
+    return [
+        task
+        for task in later
+        if all(_is_docker_secret_proven(id_, rollout) for id_ in task.secret_ids)
+    ]
 
 
-def _is_proven(secret_id: str, rollout: ServiceRollout) -> bool:
+def _is_docker_secret_proven(secret_id: str, rollout: ServiceRollout) -> bool:
     swarm = rollout.context.swarm
     version = swarm.version_by_id.get(secret_id)
     if version is None:
@@ -184,13 +188,13 @@ def cancel_rollback(rollout: ServiceRollout) -> None:
     service = rollout.service
     for version in rollout.versions:
         is_new = version.has_a_try_left(service.id) and version.came_without_rollout(service.id)
-        is_being_tried = recovery.is_tried_despite_due_rollback(
+        is_being_tried = recovery.is_retried_while_rollback_is_due(
             rollout, rollout.bindings[version.secret]
         )
-        if not (is_new or is_being_tried or version.is_undecided_for(service.id)):
+        if not (is_new or is_being_tried or version.awaits_retry_for_verdict(service.id)):
             continue
         if record := version.open_record(service.id):
-            records.close_record(rollout, SecretChange(version, record))
+            records.close_rollout_record(rollout, SecretChange(version, record))
         else:
             why = f"{service.name} has stayed up on it after all"
             records.lift_quarantine(rollout, version, why)

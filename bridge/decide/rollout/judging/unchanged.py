@@ -7,7 +7,7 @@ from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def has_same_bytes_as_proven(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def has_same_value_as_proven_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a version has the same bytes as the working version that it replaced.
 
     That is common: patching one field in Vault gives every secret of the path a new version, and

@@ -26,13 +26,13 @@ from enum import Enum, auto
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.recovery import steps_to_restart
-from bridge.decide.rollout.judging.unchanged import has_same_bytes_as_proven
+from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.hung import blamed_task_lost_its_node
+from bridge.decide.services.hung import did_lost_node_stop_update
 from bridge.decide.services.unstarted import (
     STEPS_AFTER_SHORT_RUN,
     StartObstacle,
-    block_reason,
+    reason_for_task_start_error,
 )
 from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import SecretChange
@@ -81,14 +81,14 @@ class FailedUpdate:
 
 def _was_node_lost(failure: FailedUpdate, _: SecretVersion) -> bool:
     rollout = failure.rollout
-    return failure.reverted and blamed_task_lost_its_node(rollout.service, rollout.observed)
+    return failure.reverted and did_lost_node_stop_update(rollout.service, rollout.observed)
 
 
-def _never_started(failure: FailedUpdate, _: SecretVersion) -> bool:
+def _did_task_never_start(failure: FailedUpdate, _: SecretVersion) -> bool:
     return bool(failure.start_error)
 
 
-def _template_changed(failure: FailedUpdate, _: SecretVersion) -> bool:
+def _was_task_template_changed_by_others(failure: FailedUpdate, _: SecretVersion) -> bool:
     service = failure.rollout.service
     return not (
         failure.reverted or any(change.matches_task_template(service) for change in failure.changes)
@@ -116,7 +116,7 @@ def _other_invalid_credential(
     return None
 
 
-def _is_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
+def _is_version_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
     if version.is_proved_for(failure.rollout.service.id):
         return True
     # A version with unchanged bytes is not suspected if another secret changed too. If it was
@@ -125,12 +125,14 @@ def _is_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
     updated = {change.secret for change in failure.changes}
     updated |= {v.secret for v in failure.rollout.versions if v.is_rolling_to(service_id)}
     has_company = bool(updated - {version.secret})
-    return has_company and has_same_bytes_as_proven(failure.rollout, version)
+    return has_company and has_same_value_as_proven_version(failure.rollout, version)
 
 
-def _reverted_with_a_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
+def _is_proven_but_reverted_with_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     return (
-        failure.reverted and _is_proven(failure, version) and _had_other_candidate(failure, version)
+        failure.reverted
+        and _is_version_proven(failure, version)
+        and _had_other_candidate(failure, version)
     )
 
 
@@ -153,10 +155,10 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     )
     if not (never_baked or failed_before):
         return False
-    return _other_secret_waits(rollout, version)
+    return _other_secret_needs_update(rollout, version)
 
 
-def _other_secret_waits(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _other_secret_needs_update(rollout: ServiceRollout, version: SecretVersion) -> bool:
     for name, binding in rollout.bindings.items():
         is_waiting = (
             binding.swap or _credential_may_be_invalid(binding)
@@ -199,10 +201,10 @@ def _was_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
 
 def _had_other_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     others = (change.version for change in failure.changes if change.version.id != version.id)
-    return not all(_is_proven(failure, other) for other in others)
+    return not all(_is_version_proven(failure, other) for other in others)
 
 
-def _has_other_doubtful_version(failure: FailedUpdate, version: SecretVersion) -> bool:
+def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Return whether another version in the service's spec may have caused the failure."""
     service_id = failure.rollout.service.id
     for other in failure.rollout.versions:
@@ -215,7 +217,7 @@ def _has_other_doubtful_version(failure: FailedUpdate, version: SecretVersion) -
             return True  # the credential that the service was rolled back to may have expired
         if not record and other.secret == version.secret:
             continue  # a stack deploy brought it, and the failed tasks did not have it
-        if not (_is_proven(failure, other) or other.finished_rollout_to(service_id)):
+        if not (_is_version_proven(failure, other) or other.finished_rollout_to(service_id)):
             return True  # it has yet to bake
     return False
 
@@ -224,16 +226,16 @@ VERDICT_RULES: Sequence[
     tuple[Callable[[FailedUpdate, SecretVersion], bool], BlamelessVerdict | QuarantineCause]
 ] = (
     (_was_node_lost, BlamelessVerdict.NODE_LOST),
-    (_never_started, BlamelessVerdict.NEVER_STARTED),
-    (_template_changed, BlamelessVerdict.TEMPLATE_CHANGED),
+    (_did_task_never_start, BlamelessVerdict.NEVER_STARTED),
+    (_was_task_template_changed_by_others, BlamelessVerdict.TEMPLATE_CHANGED),
     (_had_other_invalid_credential, BlamelessVerdict.LOCKED_OUT),
-    (_reverted_with_a_candidate, BlamelessVerdict.BYSTANDER),
-    (_is_proven, BlamelessVerdict.PROVEN),
+    (_is_proven_but_reverted_with_candidate, BlamelessVerdict.BYSTANDER),
+    (_is_version_proven, BlamelessVerdict.PROVEN),
     (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
     (_was_unhealthy_before, QuarantineCause.SERVICE),
     (_was_tried_alone, QuarantineCause.FAILURE),
     (_had_other_candidate, QuarantineCause.SUSPECT),
-    (_has_other_doubtful_version, QuarantineCause.SUSPECT),
+    (_other_version_in_spec_may_be_cause, QuarantineCause.SUSPECT),
 )
 
 
@@ -264,29 +266,31 @@ def judge_failed_update(failure: FailedUpdate) -> None:
         match outcome:
             case BlamelessVerdict.NODE_LOST:
                 why = f"Swarm rolled {service.name} back for a task that was lost with its node"
-                records.drop_record_to_retry(rollout, version, Reason.NODE_LOST, why)
+                records.drop_rollout_record_to_retry(rollout, version, Reason.NODE_LOST, why)
             case BlamelessVerdict.BYSTANDER:
                 why = f"Swarm rolled {service.name} back for another version, and this one comes"
-                records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, f"{why} again")
+                records.drop_rollout_record_to_retry(
+                    rollout, version, Reason.SUPERSEDED, f"{why} again"
+                )
             case BlamelessVerdict.NEVER_STARTED:
-                reason = block_reason(failure.start_error)
+                reason = reason_for_task_start_error(failure.start_error)
                 why = f"Swarm rolled the service back ({failure.start_error})"
                 cause = StartObstacle(reason, why, short_run=failure.short_run)
-                records.mark_blocked(rollout, version, cause, back=True)
+                records.label_that_tasks_cannot_start(rollout, version, cause, back=True)
                 steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
                 rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
             case BlamelessVerdict.TEMPLATE_CHANGED:
                 why = f"somebody else changed {service.name} during its roll ({failure.why})"
                 rollout.hold_rollout(binding.make_hold(Reason.CHANGED_MEANWHILE, why))
             case BlamelessVerdict.LOCKED_OUT:
-                _defer_verdict_for_credential(failure, version)
+                _defer_verdict_until_credential_works(failure, version)
             case BlamelessVerdict.PROVEN:
                 _blame_service(failure, change)
             case _:
                 _quarantine(failure, version, outcome)
 
 
-def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion) -> None:
+def _defer_verdict_until_credential_works(failure: FailedUpdate, version: SecretVersion) -> None:
     """Report the failure without blaming the version, since another credential may be invalid.
 
     The version is judged once the service has a working credential.
@@ -310,7 +314,7 @@ def _defer_verdict_for_credential(failure: FailedUpdate, version: SecretVersion)
     cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
     if is_replaced or cannot_wait or binding.wanted != version:
         # The record must go first, or the next update's failure would count against it too.
-        records.drop_record_to_retry(rollout, version, Reason.SUPERSEDED, message)
+        records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, message)
 
 
 def _quarantine(failure: FailedUpdate, version: SecretVersion, by: QuarantineCause) -> None:

@@ -17,12 +17,12 @@ from bridge.decide.rollout.situations.jobs import (
     steps_to_declare_job_or_server,
     steps_to_run_job,
 )
-from bridge.decide.rollout.situations.joint_retries import steps_for_joint_retry
+from bridge.decide.rollout.situations.joint_retries import steps_to_retry_secrets_together
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
-from bridge.decide.rollout.situations.restarts import hidden_crash_loop_expiry
+from bridge.decide.rollout.situations.restarts import time_when_hidden_crash_loop_is_over
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
-from bridge.decide.versions.adoption import steps_after_adoption
-from bridge.decide.versions.failing import crashes_after_rollout
+from bridge.decide.versions.adoption import advice_for_adoption_quarantine
+from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -44,7 +44,7 @@ TIME_FOR_VERDICT = 20.0
 """Seconds after an update starts in which no crash loop is reported, so a verdict comes first."""
 
 
-def report_spec_findings(rollout: ServiceRollout, binding: Binding) -> None:
+def report_findings_from_spec(rollout: ServiceRollout, binding: Binding) -> None:
     """Report what the service's spec alone shows about one secret, such as a pending update."""
     name, files = binding.name, binding.files
     if files.changes and not binding.swap:
@@ -71,11 +71,11 @@ def report_spec_findings(rollout: ServiceRollout, binding: Binding) -> None:
 def report_health(rollout: ServiceRollout) -> None:
     """Report a service that fails, or that is baking on a version from a stack deploy."""
     observed = rollout.observed
-    if _has_only_lost_nodes(rollout):
+    if _lacks_only_tasks_of_down_nodes(rollout):
         message = f"tasks that were lost with a node are being replaced; {observed.progress.text}"
         for version in rollout.versions:
             rollout.report(version.secret, State.ROLLING, Reason.NODE_LOST, message)
-    elif rollout.lacks_tasks_outside_update or observed.refuted or observed.crashing:
+    elif rollout.lacks_tasks_while_not_updating or observed.refuted or observed.crashing:
         _report_unhealthy(
             rollout, observed.refuted or observed.crashing or observed.progress.text_with_error
         )
@@ -113,7 +113,7 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     if service.torn or service.update_would_rerun:
         return
     if not rollout.observed.crashing:
-        _report_suspected_loop(rollout)
+        _report_suspected_crash_loop(rollout)
         return
     loop = rollout.history.failure_loop_to_report(now)
     if loop is None or loop.latest.failed_to_start:
@@ -135,13 +135,13 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
 
 
-def _report_suspected_loop(rollout: ServiceRollout) -> None:
+def _report_suspected_crash_loop(rollout: ServiceRollout) -> None:
     if rollout.status.changes:
         return  # the verdict on its rollout says more
     if loop := rollout.history.suspected_crash_loop(rollout.context.now):
         rollout.wake.append(loop.expires_at)
         message = "a task has crashed soon after Swarm started it"
-    elif expires_at := hidden_crash_loop_expiry(rollout):
+    elif expires_at := time_when_hidden_crash_loop_is_over(rollout):
         rollout.wake.append(expires_at)
         message = VANISHING_TASKS_MESSAGE
         if rollout.service.configured_kind is None:
@@ -166,18 +166,18 @@ def report_swarm_gave_up(rollout: ServiceRollout) -> None:
         _report_unhealthy(rollout, progress.text_with_error)
 
 
-def report_down(rollout: ServiceRollout) -> None:
+def report_service_down(rollout: ServiceRollout) -> None:
     """Report that the service is down, in the status of each secret that may be the cause."""
-    for name in _possible_causes(rollout):
-        if rollout.failure_on(name) is None:
+    for name in _secrets_that_may_cause_failure(rollout):
+        if rollout.top_failure_for_secret(name) is None:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
             rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
 
 
-def _has_only_lost_nodes(rollout: ServiceRollout) -> bool:
+def _lacks_only_tasks_of_down_nodes(rollout: ServiceRollout) -> bool:
     """Return whether all missing tasks were on nodes that went down, and are being replaced."""
     observed, context = rollout.observed, rollout.context
-    if not rollout.lacks_tasks_outside_update or observed.crashing:
+    if not rollout.lacks_tasks_while_not_updating or observed.crashing:
         return False
     since = context.now - context.rollout.timeout
     return rollout.history.is_replacing_lost_tasks(since)
@@ -197,7 +197,7 @@ def report_exited_service(rollout: ServiceRollout) -> None:
         _report_unhealthy(rollout, f"its latest run has failed; a task reported: {failed.error}")
 
 
-def report_job_at_zero(rollout: ServiceRollout) -> None:
+def report_job_scaled_to_zero(rollout: ServiceRollout) -> None:
     """Report a job that is scaled to 0, with the advice on how to run it.
 
     If somebody has started the job with `--force`, which runs nothing at 0, report it as unhealthy.
@@ -205,7 +205,7 @@ def report_job_at_zero(rollout: ServiceRollout) -> None:
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.is_scalable):
         return
-    if _is_forced_at_zero_replicas(service, swarm):
+    if _was_force_updated_at_zero_replicas(service, swarm):
         message = "it was started with `--force`, which runs nothing at 0"
         _report_unhealthy(rollout, message, steps_to_run_job(service, swarm))
     elif note := scaled_to_zero_message(service, swarm):
@@ -214,12 +214,12 @@ def report_job_at_zero(rollout: ServiceRollout) -> None:
             rollout.report(name, State.SYNCED, Reason.UP_TO_DATE, note, steps)
 
 
-def _is_forced_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
+def _was_force_updated_at_zero_replicas(job: Service, swarm: SwarmView) -> bool:
     """Return whether somebody has tried to start a job with `--force` while it is scaled to 0.
 
     This applies only to a job that the bridge has updated while its count was 0.
     """
-    record = swarm.latest_record(job)
+    record = swarm.latest_rollout_record(job)
     if record is None or not record.untried or job.started_by_cronjob:
         return False
     # `rollout.on_finished_job` scales no job that was ever forced, so the force came afterwards.
@@ -238,10 +238,10 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
     hint = ""
     if len(last) < len(versions):
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
-    causes = _possible_causes(rollout)
+    causes = _secrets_that_may_cause_failure(rollout)
     for version in versions:
         if version.secret in causes:
-            message = error + hint + _unproven_note(rollout, version)
+            message = error + hint + _message_suffix_if_version_unproven(rollout, version)
             rollout.report(version.secret, State.DEGRADED, reason, message, steps)
         else:
             rank = Rank.FAILS_ON_OTHER_SECRET
@@ -250,7 +250,7 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
             )
 
 
-def _possible_causes(rollout: ServiceRollout) -> set[str]:
+def _secrets_that_may_cause_failure(rollout: ServiceRollout) -> set[str]:
     """Return the names of the secrets that may be why the service fails.
 
     They are the secrets that were rolled last, and those with an unproven version or an invalid
@@ -276,7 +276,7 @@ def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
     return {name for name, at in times.items() if at == latest}
 
 
-def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
+def _message_suffix_if_version_unproven(rollout: ServiceRollout, version: SecretVersion) -> str:
     """Return a message suffix saying that the failing service has yet to prove the version.
 
     Return an empty string if the version is good, or if the service has not crashed on it.
@@ -286,7 +286,7 @@ def _unproven_note(rollout: ServiceRollout, version: SecretVersion) -> str:
         return ""
     if service.is_job and rollout.history.latest_crashed_run() and not version.leased:
         return f"; no run has worked on {version.docker_name}"
-    if crashes_after_rollout(service, version, context.swarm, context.now):
+    if is_crashing_after_rollout(service, version, context.swarm, context.now):
         return f"; {version.docker_name} is not good until the service recovers"
     return ""
 
@@ -333,12 +333,12 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     if mark.by in FAILURE_CAUSES:
         message = _failure_message(rollout, binding, newest, mark.why)
     has_failed_here = mark.by in FAILURE_CAUSES and service.id in newest.asides
-    has_recovered = has_failed_here and _has_recovered_from(rollout, binding, newest)
+    has_recovered = has_failed_here and _has_recovered_from_failed_version(rollout, binding, newest)
     is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_services
-    steps = steps_for_joint_retry(rollout, binding.name)
+    steps = steps_to_retry_secrets_together(rollout, binding.name)
     if is_undecided:
         message = f"{message.removesuffix('.')}. {recovery.next_try_message(rollout, binding)}."
-        steps = recovery.steps_without_verdict(rollout, newest)
+        steps = recovery.steps_when_both_versions_fail(rollout, newest)
     elif mark.by == QuarantineCause.SERVICE:
         steps = (
             *recovery.steps_for_broken_release(rollout, newest),
@@ -362,8 +362,8 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
 def _report_operators_rollback(
     rollout: ServiceRollout, binding: Binding, mark: Quarantine, message: str
 ) -> None:
-    failure = rollout.failure_on(binding.name)
-    steps = steps_after_adoption(binding.target, mark)
+    failure = rollout.top_failure_for_secret(binding.name)
+    steps = advice_for_adoption_quarantine(binding.target, mark)
     if steps:
         message = _adoption_message(binding, mark)
         if failure is None:
@@ -423,14 +423,16 @@ def _steps_to_leave_unused_version(binding: Binding, former: str) -> Steps:
     return resume, *(step for step in usual if step.action != resume.action)
 
 
-def _has_recovered_from(rollout: ServiceRollout, binding: Binding, failed: SecretVersion) -> bool:
+def _has_recovered_from_failed_version(
+    rollout: ServiceRollout, binding: Binding, failed: SecretVersion
+) -> bool:
     """Return whether a service has left a failed version, and has all its tasks again."""
     if binding.current in (None, failed) or rollout.status.lacks_tasks:
         return False
-    return not _has_task_on(rollout, failed)
+    return not _has_live_task_on_version(rollout, failed)
 
 
-def _has_task_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _has_live_task_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(task.live and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
@@ -451,7 +453,7 @@ def _failure_message(
     former = str(current.name)
     if current.identity.version >= failed.identity.version:
         former = current.docker_name  # the path has counted from 1 again
-    if _has_task_on(rollout, failed):
+    if _has_live_task_on_version(rollout, failed):
         return f"{text} The service is not yet back on {former}."
     if not on_service:
         return f"{text} The service is on {former}."
@@ -479,6 +481,6 @@ def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
 
 
 # Former names, which are released.
-report_spec = report_spec_findings
+report_spec = report_findings_from_spec
 report_exit = report_exited_service
 report_tasks_behind = report_outdated_tasks

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, independent_chains
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.rollout.judging.records import was_file_field_update_reverted
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import SecretTarget
@@ -22,7 +22,9 @@ from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
 
 
-def open_file_field_requests(targets: Sequence[SecretTarget], context: Context) -> dict[str, str]:
+def pending_requests_to_apply_file_fields(
+    targets: Sequence[SecretTarget], context: Context
+) -> dict[str, str]:
     """Return the secrets whose changed file fields an operator wants applied now.
 
     Each name maps to the reason for refusing the request, or to an empty string if it is accepted.
@@ -57,7 +59,7 @@ def answer_file_field_requests(
     notes, holds = [], []
     for name, request in sorted(swarm.fields.items()):
         label, refused = FIELDS + name, refusals.get(name, "")
-        if not any(_lacks_configured_fields(rollout, name) for rollout in users.get(name, ())):
+        if not any(_lacks_configured_file_fields(rollout, name) for rollout in users.get(name, ())):
             why = f"no service has other file fields for {name} than the configuration"
             notes.append(NoteState(name, {}, {label: request.write()}, Reason.WISHED, why))
         elif refused:
@@ -66,10 +68,10 @@ def answer_file_field_requests(
         if why := refused or request.refused:
             message = f"its changed file fields are not applied: {why}"
             holds.append(Hold(secret=name, reason=Reason.WISH_REFUSED, message=message))
-    return Decision(chains=independent_chains(*notes), holds=tuple(holds))
+    return Decision(chains=each_action_in_own_chain(*notes), holds=tuple(holds))
 
 
-def _lacks_configured_fields(rollout: ServiceRollout, name: str) -> bool:
+def _lacks_configured_file_fields(rollout: ServiceRollout, name: str) -> bool:
     """Return whether a service other than a job has yet to get the configured file fields.
 
     Also return True while its rollout of the secret ``name`` is open, because that may still be
@@ -83,5 +85,5 @@ def _lacks_configured_fields(rollout: ServiceRollout, name: str) -> bool:
 
 
 # Former names, which are released.
-fields_asked = open_file_field_requests
+fields_asked = pending_requests_to_apply_file_fields
 answer_fields = answer_file_field_requests

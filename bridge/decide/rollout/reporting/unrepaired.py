@@ -40,7 +40,7 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
         return
     message = (
         f"Swarm accepts no update of {rollout.service.name} until the secret {blocker.name} is"
-        f" replaced: {_describe_damage(blocker, rollout)}"
+        f" replaced: {_describe_broken_spec(blocker, rollout)}"
     )
     hold = _hold_of(blocker, rollout)
     if blocker.target.create or blocker.name in rollout.reverted or (hold and hold.waits):
@@ -66,12 +66,12 @@ def report_failing_while_held(rollout: ServiceRollout) -> None:
         hold = _hold_of(binding, rollout)
         if hold and hold.waits and hold.reason.family != ReasonFamily.GATE:
             continue  # the change follows shortly
-        is_gated = hold is not None and withholds_update(hold)
+        is_gated = hold is not None and may_delay_update_for_long(hold)
         if is_gated or (binding.damage and not binding.target.create):
-            _report_unrepaired(rollout, binding, failure, hold)
+            _report_failure_with_held_repair(rollout, binding, failure, hold)
 
 
-def withholds_update(hold: Hold) -> bool:
+def may_delay_update_for_long(hold: Hold) -> bool:
     """Return whether a hold can delay a service's update for a long time, as a pause can.
 
     An operator can act on these holds, though some of them, such as a closed window, also end by
@@ -101,10 +101,10 @@ def _failure_message(rollout: ServiceRollout) -> str | None:
     return None
 
 
-def _report_unrepaired(
+def _report_failure_with_held_repair(
     rollout: ServiceRollout, binding: Binding, failure: str, hold: Hold | None
 ) -> None:
-    known_failure = rollout.failure_on(binding.name)
+    known_failure = rollout.top_failure_for_secret(binding.name)
     steps: Steps = ()
     if known_failure:
         if known_failure.reason != Reason.SERVICE_UNHEALTHY:
@@ -113,7 +113,7 @@ def _report_unrepaired(
         steps = known_failure.steps
     parts = [failure]
     if binding.damage:
-        parts.insert(0, _describe_damage(binding, rollout))
+        parts.insert(0, _describe_broken_spec(binding, rollout))
     if hold and hold.message != failure:
         parts.append(f"its update is held: {hold.message}")
     message = "; ".join(parts)
@@ -134,7 +134,7 @@ def steps_to_lift_hold(hold: Hold) -> Steps:
     return (_LIFTING_STEPS[hold.reason],)
 
 
-def _describe_damage(binding: Binding, rollout: ServiceRollout) -> str:
+def _describe_broken_spec(binding: Binding, rollout: ServiceRollout) -> str:
     if binding.damage == SpecDamage.MISSING_FILE:
         return f"its spec lacks a file of {binding.name}"
     # A binding without a change lists only versions, and a removed secret may be known as none.

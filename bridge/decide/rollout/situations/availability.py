@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.outages import TaskGap, UpBeforeUpdate
+from bridge.model.stored.outages import PeriodWithoutTask, UpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD, TaskOutcome
@@ -46,12 +46,14 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
         return None, []
     running = [task.seen for task in rollout.observed.tasks if task.running and not task.lost]
-    gap = _next_gap_state(rollout, _stored_task_gap(rollout, stored), min(running, default=None))
+    gap = _current_period_without_task(
+        rollout, _stored_period_without_task(rollout, stored), min(running, default=None)
+    )
     # During a repair, an old task may only be between two crashes.
     is_repair = any(change.was_unhealthy for change in rollout.status.changes)
     has_task_again = bool(rollout.observed.progress.good if is_repair else running)
     down_since = gap.since if gap and gap.is_down and not has_task_again else None
-    return down_since, list(_gap_label_writes(rollout, gap, stored))
+    return down_since, list(_label_writes_for_period_without_task(rollout, gap, stored))
 
 
 def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels:
@@ -65,7 +67,7 @@ def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels
     ]
 
 
-def start_overdue_at(rollout: ServiceRollout, since: float) -> float:
+def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     updates = [
@@ -88,9 +90,9 @@ def start_overdue_at(rollout: ServiceRollout, since: float) -> float:
     return since + allowed + max(0.0, min(waits, default=0.0))
 
 
-def _next_gap_state(
-    rollout: ServiceRollout, gap: TaskGap | None, runs_since: float | None
-) -> TaskGap | None:
+def _current_period_without_task(
+    rollout: ServiceRollout, gap: PeriodWithoutTask | None, runs_since: float | None
+) -> PeriodWithoutTask | None:
     """Return the service's present period without a running task; None if the service is up.
 
     ``gap`` is the period that was stored earlier, if any. ``runs_since`` is when the oldest running
@@ -105,15 +107,15 @@ def _next_gap_state(
             rollout.wake.append(runs_since + RECOVERY_PERIOD)
             return gap
         return None
-    gap = gap or _new_task_gap(rollout)
-    due = start_overdue_at(rollout, gap.since)
+    gap = gap or _new_period_without_task(rollout)
+    due = task_start_deadline(rollout, gap.since)
     if gap.is_down or rollout.history.is_down() or now >= due:
-        return TaskGap(gap.since, is_down=True)
+        return PeriodWithoutTask(gap.since, is_down=True)
     rollout.wake += (gap.since + _MIN_GAP_TO_RECORD, due)
     return gap
 
 
-def _new_task_gap(rollout: ServiceRollout) -> TaskGap:
+def _new_period_without_task(rollout: ServiceRollout) -> PeriodWithoutTask:
     """Return a new record of a period in which the service has no running task.
 
     The period begins at the last second in which a task may have been running.
@@ -129,16 +131,18 @@ def _new_task_gap(rollout: ServiceRollout) -> TaskGap:
         # The label is overdue, as after an upgrade, so its absence does not show a recovery.
         failed_at = max((task.seen for task in rollout.history.recent_failures(now)), default=None)
         if failed_at is not None and not _was_up_after(rollout, failed_at):
-            return TaskGap(int(failed_at), is_down=True)
-    return TaskGap(since, is_down=False)
+            return PeriodWithoutTask(int(failed_at), is_down=True)
+    return PeriodWithoutTask(since, is_down=False)
 
 
-def _stored_task_gap(rollout: ServiceRollout, stored: _Labels) -> TaskGap | None:
+def _stored_period_without_task(
+    rollout: ServiceRollout, stored: _Labels
+) -> PeriodWithoutTask | None:
     """Return the latest period without a running task that the labels in ``stored`` record.
 
     Return None if there is none, or if it ended while no bridge was running.
     """
-    gaps = filter(None, (TaskGap.read(text) for _, text in stored))
+    gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
     gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
     return None if gap is None or _was_up_after(rollout, gap.since) else gap
 
@@ -162,8 +166,8 @@ def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
     return any(since < task.seen <= task.written - RECOVERY_PERIOD for task in stopping)
 
 
-def _gap_label_writes(
-    rollout: ServiceRollout, gap: TaskGap | None, stored: _Labels
+def _label_writes_for_period_without_task(
+    rollout: ServiceRollout, gap: PeriodWithoutTask | None, stored: _Labels
 ) -> Iterator[Annotate]:
     """Yield the label writes that record the service's period without a running task.
 

@@ -37,20 +37,22 @@ def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
     return None if is_worker or is_paused_without_failure(service, observed) else release
 
 
-def failed_release_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while a release fails, and tasks of the former one still run."""
     release = failed_release_of(rollout)
     if (
         release is None
         or _has_retry_request(rollout)
-        or _may_fail_on_version(rollout, release, binding)
+        or _may_release_fail_because_of_secret(rollout, release, binding)
     ):
         return None
     if release.is_restart and _would_keep_a_working_task(rollout, release):
         return None  # nothing else has changed, so the value in use may be revoked
     name = rollout.service.name
     if is_exempt_from(Gate.FAILED_RELEASE, binding):
-        rollout.add_override_notice(binding, f"that resumes a failed release of {name}")
+        rollout.add_notice_if_expiry_overrides_hold(
+            binding, f"that resumes a failed release of {name}"
+        )
         return None
     if release.recovered_at < inf:
         rollout.wake.append(release.recovered_at)
@@ -93,7 +95,9 @@ def _has_retry_request(rollout: ServiceRollout) -> bool:
     return False
 
 
-def _may_fail_on_version(rollout: ServiceRollout, release: FailedRelease, binding: Binding) -> bool:
+def _may_release_fail_because_of_secret(
+    rollout: ServiceRollout, release: FailedRelease, binding: Binding
+) -> bool:
     """Return whether this secret, rather than the release, may be why the new tasks fail.
 
     That is so if the spec has no version of the secret, or if only the new tasks have an unproven

@@ -36,15 +36,15 @@ JOB_QUIET_PERIOD = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
 
 
-def job_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_to_avoid_rerunning_job(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Return the hold that keeps an update from running a job again.
 
     Return None if the job has finished, and the bridge may scale it to 0 in the same update.
     """
     service, context = rollout.service, rollout.context
     if not service.scales_to_zero:
-        why, steps = _why_held(service)
-        steps += _steps_for_this_rotation(service, binding)
+        why, steps = _why_job_is_held(service)
+        steps += _steps_to_finish_rotation_of_held_job(service, binding)
         message = f"an update would run {service.name} again; {why}"
         return binding.make_hold(Reason.WOULD_RERUN, message, steps=steps)
 
@@ -81,11 +81,11 @@ def advice_for_held_job(service: Service) -> str:
     An update would run the job again unless it is scaled to 0, so the text says why the bridge does
     not scale it.
     """
-    why, steps = _why_held(service)
+    why, steps = _why_job_is_held(service)
     return f"{why}: {format_steps(steps)}"
 
 
-def _why_held(service: Service) -> tuple[str, Steps]:
+def _why_job_is_held(service: Service) -> tuple[str, Steps]:
     name = service.name
     if service.always_restarts:
         return "Swarm restarts it, so it never finishes", (
@@ -122,7 +122,7 @@ def _why_held(service: Service) -> tuple[str, Steps]:
     return f"{cause}, so it might never run at a count of 0", steps
 
 
-def _steps_for_this_rotation(service: Service, binding: Binding) -> Steps:
+def _steps_to_finish_rotation_of_held_job(service: Service, binding: Binding) -> Steps:
     """Return the advice that lets this one rotation finish although the job is held."""
     if not service.is_job or service.always_restarts:
         return ()
@@ -162,24 +162,24 @@ def _scale_command(job: Service, count: int) -> Shell:
 
 def scaled_to_zero_message(job: Service, swarm: SwarmView) -> str | None:
     """Return the message that the bridge has scaled a job to 0; None if it has not."""
-    if count_before_scaling(job, swarm) or _allows_no_task(job):
+    if replicas_before_scaling_to_zero(job, swarm) or _has_max_concurrent_of_zero(job):
         return f"the job {job.name} was scaled to 0"
     return None
 
 
 def steps_to_run_job(job: Service, swarm: SwarmView) -> Steps:
     """Return the advice on how to run a job that is scaled to 0."""
-    if _allows_no_task(job):
+    if _has_max_concurrent_of_zero(job):
         text = f"deploy the stack of {job.name} again, or create it again: its `MaxConcurrent` is 0"
         return (Step(text),)
-    count = count_before_scaling(job, swarm) or 1
+    count = replicas_before_scaling_to_zero(job, swarm) or 1
     if job.is_scaled_up_for_each_run:
         when = "it cannot wait for its next regular start"
         return (Step(f"run {job.name}", _scale_command(job, count), when=when, optional=True),)
     return (Step(f"run {job.name}", _scale_command(job, count), when="it is due"),)
 
 
-def _allows_no_task(job: Service) -> bool:
+def _has_max_concurrent_of_zero(job: Service) -> bool:
     """Return whether the job has a ``MaxConcurrent`` of 0, but still has completions to reach.
 
     Release 0.2.0 scaled jobs to 0 that way, and no Docker command undoes it.
@@ -187,14 +187,14 @@ def _allows_no_task(job: Service) -> bool:
     return job.completions > 0 and not job.desired_tasks
 
 
-def count_before_scaling(job: Service, swarm: SwarmView) -> int:
+def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
     """Return the job's count before the bridge scaled it to 0.
 
     Return 0 if the bridge has not scaled the job, or if it has been scaled up since.
     """
     if job.desired_tasks:
         return 0
-    record = swarm.latest_record(job)
+    record = swarm.latest_rollout_record(job)
     return record.scaled_from if record else 0
 
 

@@ -15,15 +15,17 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
 
 
-def with_jointly_retried(names: set[str], rollout: ServiceRollout) -> set[str]:
+def with_secrets_retried_together(names: set[str], rollout: ServiceRollout) -> set[str]:
     """Return ``names`` plus the secrets that one `retry` command named together with them."""
-    requests = {_retried_together_with(rollout.bindings[name]) for name in names} - {()}
+    requests = {_secrets_in_same_retry_request(rollout.bindings[name]) for name in names} - {()}
     return names | {
-        name for name, b in rollout.bindings.items() if _retried_together_with(b) in requests
+        name
+        for name, b in rollout.bindings.items()
+        if _secrets_in_same_retry_request(b) in requests
     }
 
 
-def _retried_together_with(binding: Binding) -> tuple[str, ...]:
+def _secrets_in_same_retry_request(binding: Binding) -> tuple[str, ...]:
     version = binding.candidate
     if version is None or version.is_quarantined_for(binding.service.id):
         return ()
@@ -31,16 +33,16 @@ def _retried_together_with(binding: Binding) -> tuple[str, ...]:
     return request.together if request else ()
 
 
-def hold_joint_retries(rollout: ServiceRollout) -> Iterator[Hold]:
+def hold_to_retry_secrets_together(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold a retried change while another secret of the same `retry` command is held.
 
     Without the other secret's version, the change would fail again.
     """
     ready = {binding.name for binding in rollout.ready}
     for binding in rollout.ready:
-        if not _retried_together_with(binding) or is_exempt_from(Gate.BAKE, binding):
+        if not _secrets_in_same_retry_request(binding) or is_exempt_from(Gate.BAKE, binding):
             continue  # a change too urgent to wait for a bake does not wait here either
-        held = with_jointly_retried({binding.name}, rollout) - ready
+        held = with_secrets_retried_together({binding.name}, rollout) - ready
         for hold in rollout.holds:
             if hold.secret in held:
                 message = f"it is retried together with {hold.secret}: {hold.message}"
@@ -51,13 +53,13 @@ def hold_joint_retries(rollout: ServiceRollout) -> Iterator[Hold]:
                 )
 
 
-def steps_for_joint_retry(rollout: ServiceRollout, name: str) -> Steps:
+def steps_to_retry_secrets_together(rollout: ServiceRollout, name: str) -> Steps:
     """Return the advice to retry, in one update, all versions that failed on the service.
 
     Return no steps unless the secret ``name`` and at least one other have failed.
     """
     failed = sorted(
-        each for each, binding in rollout.bindings.items() if _has_newest_failed(binding)
+        each for each, binding in rollout.bindings.items() if _has_newest_version_failed(binding)
     )
     if name not in failed or len(failed) == 1:
         return ()
@@ -72,7 +74,7 @@ def steps_for_joint_retry(rollout: ServiceRollout, name: str) -> Steps:
     return see_why, retry, *others
 
 
-def _has_newest_failed(binding: Binding) -> bool:
+def _has_newest_version_failed(binding: Binding) -> bool:
     target = binding.target
     if target.secret.leased or not target.mirrors:
         return False  # a failed generation is followed by a new one

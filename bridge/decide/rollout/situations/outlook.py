@@ -52,7 +52,7 @@ def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
     return RolloutOutlook.ADVANCING if State.ROLLING in states else RolloutOutlook.AT_REST
 
 
-def is_blocked(rollout: ServiceRollout, secret: str) -> bool:
+def are_new_tasks_unable_to_start(rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service's new tasks cannot start, whatever their version."""
     return any(
         finding.reason.family == ReasonFamily.BLOCKED for finding in rollout.findings[secret]

@@ -15,7 +15,7 @@ from dataclasses import replace
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import (
-    start_overdue_at,
+    task_start_deadline,
     versions_with_service_label,
 )
 from bridge.decide.services.retired import is_rolled_back_by_swarm
@@ -29,7 +29,7 @@ from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import WAS_UP
 
 
-def last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
+def time_last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
     """Return when the service was last up before its update to the version.
 
     Return None if no label on the version records that.
@@ -39,7 +39,7 @@ def last_up_before_update(version: SecretVersion, service_id: str) -> float | No
     return UpBeforeUpdate.read(text).at if text else None
 
 
-def was_up_label(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
+def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
     """Return the label to write before an update, which says that the service was up.
 
     If the service is not up, carry over the label of the earlier update with which its outage
@@ -73,14 +73,14 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
 
     if not _is_up(rollout):
         rollout.wake_when_tasks_are_steady(rollout.observed.tasks)
-        if _is_down_since_update(rollout, since, down_since) or _is_gap_caused_by_failure(
+        if _is_down_since_update(rollout, since, down_since) or _are_tasks_missing_due_to_failure(
             rollout, labelled, since
         ):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
-            _copy_label_to_current_versions(rollout, labelled, since)
+            _preserve_evidence_that_service_was_up(rollout, labelled, since)
     elif not (rollout.ready or rollout.is_in_progress or rollout.observed.crashing):
-        _drop_labels_once_up(rollout, labelled, since)
+        _drop_labels_once_service_recovers(rollout, labelled, since)
 
 
 def _is_down_since_update(
@@ -89,10 +89,12 @@ def _is_down_since_update(
     if down_since is None:
         return False
     # A service that had only just come back still counts as down, but its start gets its time.
-    return down_since >= updated_at or rollout.context.now >= start_overdue_at(rollout, updated_at)
+    return down_since >= updated_at or rollout.context.now >= task_start_deadline(
+        rollout, updated_at
+    )
 
 
-def _copy_label_to_current_versions(
+def _preserve_evidence_that_service_was_up(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
     """Keep the evidence that the service was up before its update, when Swarm has rolled it back.
@@ -112,7 +114,7 @@ def _copy_label_to_current_versions(
             )
 
 
-def _drop_labels_once_up(
+def _drop_labels_once_service_recovers(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
     service, tasks = rollout.service, rollout.observed.tasks
@@ -133,7 +135,7 @@ def _drop_labels_once_up(
 
 def _is_up(rollout: ServiceRollout) -> bool:
     """Return whether all desired tasks run, on any version, and none is between two crashes."""
-    since = rollout.context.now - rollout.history.steady_after
+    since = rollout.context.now - rollout.history.seconds_until_task_is_steady
     up = rollout.status.resting
     for slot in rollout.history.slots:
         for task in slot.tasks:
@@ -147,7 +149,7 @@ def _is_up(rollout: ServiceRollout) -> bool:
     return up >= rollout.service.desired_tasks
 
 
-def _is_gap_caused_by_failure(
+def _are_tasks_missing_due_to_failure(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> bool:
     """Return whether tasks are missing because of a failure, not just a ``stop-first`` update."""

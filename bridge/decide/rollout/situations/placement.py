@@ -12,11 +12,11 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.placement import skipped_nodes
+from bridge.model.swarm.placement import paused_nodes_skipped_by_update
 from bridge.model.swarm.service import ServiceMode
 
 
-def no_node_hold(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while no node can take a new task.
 
     With ``stop-first``, the update would stop a running task without replacing it.
@@ -71,7 +71,7 @@ def _leaves_alias_for_baked_version(binding: Binding) -> bool:
     return binding.on_alias and has_run
 
 
-def has_no_node_to_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def has_no_node_to_try_version_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether the service cannot try a version, because no node takes a task with it."""
     service = rollout.service
     if rollout.context.swarm.why_unschedulable(service) is None:
@@ -87,7 +87,9 @@ def has_no_node_to_try(rollout: ServiceRollout, version: SecretVersion) -> bool:
 
 def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether no node lets the service try a version, and it has never baked on it."""
-    return not version.has_baked(rollout.service.id) and has_no_node_to_try(rollout, version)
+    return not version.has_baked(rollout.service.id) and has_no_node_to_try_version_on(
+        rollout, version
+    )
 
 
 def report_unplaced_tasks(rollout: ServiceRollout) -> None:
@@ -104,7 +106,9 @@ def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
         version = binding.current
         if version is None:
             continue
-        if not skipped_nodes(service, rollout.observed.tasks, frozenset({version.id})):
+        if not paused_nodes_skipped_by_update(
+            service, rollout.observed.tasks, frozenset({version.id})
+        ):
             continue
         if no_node := rollout.context.swarm.why_unschedulable(service):
             message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"
@@ -126,5 +130,5 @@ def _report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
         return
     message = f"it has no task, since Swarm cannot place one ({no_node.why})"
     for name, findings in rollout.findings.items():
-        if rollout.failure_on(name) or not findings:
+        if rollout.top_failure_for_secret(name) or not findings:
             rollout.report(name, State.DEGRADED, Reason.CANNOT_BE_SCHEDULED, message)

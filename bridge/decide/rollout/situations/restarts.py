@@ -27,13 +27,13 @@ _QUIET_INTERVALS = 3
 """A loop is over once no restart has come for this many of its intervals between restarts."""
 
 
-def hidden_crash_loop_expiry(rollout: ServiceRollout) -> float | None:
+def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None:
     """Detect a crash loop that Swarm's task history is too short to show, and return its end.
 
     Two restarts in one slot count as a loop; the earlier restart comes from a label. The result is
     the time at which the loop counts as over, or None if there is no loop.
     """
-    if not any(rollout.history.restarts_without_history(rollout.context.now)):
+    if not any(rollout.history.restarts_of_forgotten_tasks(rollout.context.now)):
         return None
     expiries = []
     for times in _stored_and_new_restarts(rollout).values():
@@ -48,9 +48,14 @@ def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
     """Store in a label each service's new restarts that left no trace in the task history."""
     for rollout in rollouts:
         service = rollout.service
-        if service.torn or not any(rollout.history.restarts_without_history(rollout.context.now)):
+        if service.torn or not any(
+            rollout.history.restarts_of_forgotten_tasks(rollout.context.now)
+        ):
             continue
-        labelled_version, restarts = _version_for_labels(rollout), _stored_and_new_restarts(rollout)
+        labelled_version, restarts = (
+            _version_to_store_labels_on(rollout),
+            _stored_and_new_restarts(rollout),
+        )
         if labelled_version and restarts and restarts != _stored_restarts(rollout):
             why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
             put = {RESTARTS + service.id: write_restarts(restarts)}
@@ -64,13 +69,13 @@ def record_uptimes(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
         if service.torn or rollout.ready or rollout.status.changes:
             continue  # a rollout's record has it
         uptime = uptime_to_store(service, rollout.context)
-        if uptime and (labelled_version := _version_for_labels(rollout)):
+        if uptime and (labelled_version := _version_to_store_labels_on(rollout)):
             why = f"a task of {service.name} stayed up for {uptime} s"
             put = {UPTIME + service.id: str(uptime)}
             yield Annotate.for_version(labelled_version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
-def _version_for_labels(rollout: ServiceRollout) -> SecretVersion | None:
+def _version_to_store_labels_on(rollout: ServiceRollout) -> SecretVersion | None:
     return min(rollout.versions, key=lambda version: version.secret, default=None)
 
 
@@ -79,7 +84,7 @@ def _stored_restarts(rollout: ServiceRollout) -> Restarts:
     service, context, labelled_version = (
         rollout.service,
         rollout.context,
-        _version_for_labels(rollout),
+        _version_to_store_labels_on(rollout),
     )
     labels = context.swarm.secret_by_id[labelled_version.id].labels if labelled_version else {}
     since = max(service.update_started, context.now - RECENT_FAILURE_SECONDS)
@@ -95,7 +100,7 @@ def _stored_and_new_restarts(rollout: ServiceRollout) -> Restarts:
     if rollout.service.runs_to_completion or seems_a_worker(rollout.service, rollout.context.swarm):
         return {}
     restarts = dict(_stored_restarts(rollout))
-    for task in rollout.history.restarts_without_history(rollout.context.now):
+    for task in rollout.history.restarts_of_forgotten_tasks(rollout.context.now):
         slot = str(task.slot or task.node)
         if slot in restarts or len(restarts) < _MAX_TRACKED_SLOTS:
             restarts[slot] = tuple(sorted({*restarts.get(slot, ()), task.created})[-2:])

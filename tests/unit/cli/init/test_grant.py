@@ -21,7 +21,7 @@ from bridge.errors import AnswerLost, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.report.policy.hcl import VaultWrite
 from bridge.servers.swarm import Swarm
-from bridge.servers.vault.admin import Admin, SecretId
+from bridge.servers.vault.admin import SecretId, VaultAdminClient
 from tests.support.fakes import Clock, FakeSwarm
 
 WRITE = VaultWrite.of("auth/a/role/r", token_policies="a,b", token_ttl="20m", orphan="true")
@@ -49,7 +49,7 @@ def test_policy_differs_by_its_rules_and_not_by_its_comments() -> None:
         assert write.differing_fields({"policy": other}) == ("policy",)
 
 
-class _Admin(Admin):
+class _Admin(VaultAdminClient):
     def __init__(self) -> None:
         self.ended: list[str] = []
 
@@ -65,7 +65,7 @@ class _FailingFiles(FileCredentialStore):
         raise SwarmUnreachable("away")
 
 
-def _grant(admin: Admin, store: CredentialStore) -> PendingVaultSetup:
+def _grant(admin: VaultAdminClient, store: CredentialStore) -> PendingVaultSetup:
     return PendingVaultSetup(
         admin=admin,
         place=store,

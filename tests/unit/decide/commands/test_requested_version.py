@@ -5,11 +5,14 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.commands.expected_version import ExpectedVersion
-from bridge.decide.commands.requested_version import with_unpolled_deletions
-from bridge.decide.versions.late_writes import rollback_excluding_write, unmirrored_writes
+from bridge.decide.commands.requested_version import with_latest_vault_deletions
+from bridge.decide.versions.late_writes import (
+    rollback_requested_after_write,
+    unmirrored_vault_versions,
+)
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import NEXT_GENERATION, OperatorRequest, RequestCommand
-from bridge.model.stored.vault_reads import FreshPaths, VaultRead
+from bridge.model.stored.vault_reads import VaultRead, VaultReadAnswer
 from bridge.model.vault.view import Unusable
 from bridge.model.versions.documents import Deletion, KvDocument, KvVersion
 from tests.support.builders import (
@@ -42,15 +45,19 @@ THIRD = ExpectedVersion(secret="db", version=3, created=created(3))
 )
 def test_a_rollback_keeps_out_only_earlier_unmirrored_writes(stored, pending, kept_out):
     versions = [replace(VERSIONS[0], rollback=stored)]
-    writes = [*unmirrored_writes(document(4), VERSIONS), VERSIONS[0].identity]
-    assert [w.version for w in writes if rollback_excluding_write(w, versions, pending)] == kept_out
+    writes = [*unmirrored_vault_versions(document(4), VERSIONS), VERSIONS[0].identity]
+    assert [
+        w.version for w in writes if rollback_requested_after_write(w, versions, pending)
+    ] == kept_out
 
 
 def test_a_destruction_counts_at_once_and_a_missing_path_does_not():
     destroyed = replace(document(2), versions={1: KvVersion(created(1), destroyed=True)})
-    deletions = [version.deletion for version in with_unpolled_deletions(VERSIONS, destroyed, NOW)]
+    deletions = [
+        version.deletion for version in with_latest_vault_deletions(VERSIONS, destroyed, NOW)
+    ]
     assert deletions == [Deletion.NONE, Deletion.DESTROYED]
-    assert with_unpolled_deletions(VERSIONS, KvDocument("", 0, {}), NOW) == list(VERSIONS)
+    assert with_latest_vault_deletions(VERSIONS, KvDocument("", 0, {}), NOW) == list(VERSIONS)
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
@@ -74,6 +81,6 @@ def test_the_leaders_answer_carries_no_custom_metadata():
     question, path = VaultRead(secrets=("db",), at="t"), VERSIONS[0].identity.source
     assert VaultRead.read(question.write()) == question
     annotated = replace(document(2), annotations=(("note", "private"),))
-    label = replace(question, answer=FreshPaths({path: annotated})).write()
+    label = replace(question, answer=VaultReadAnswer({path: annotated})).write()
     assert "private" not in label
     assert VaultRead.read(label).answer.documents == {path: document(2)}

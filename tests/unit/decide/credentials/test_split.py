@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.decide.credentials.split import split_credential_holds
+from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content, DesiredSecret, Format, Mapping
 from bridge.model.content.payload import render_files
@@ -37,7 +37,7 @@ def secret(name, template, service, source=AWS):
 )
 def test_parts_are_found_under_any_names(one, other, service, split):
     desired = desired_of(secrets=[secret("a", one, "api"), secret("b", other, service)])
-    assert {hold.secret for hold in split_credential_holds(desired)} == (
+    assert {hold.secret for hold in holds_for_fields_split_across_secrets(desired)} == (
         {"a", "b"} if split else set()
     )
 
@@ -45,7 +45,7 @@ def test_parts_are_found_under_any_names(one, other, service, split):
 @pytest.mark.parametrize(("other", "split"), [("certificate", True), ("ca_chain", False)])
 def test_only_a_certificate_belongs_to_its_key(other, split):
     secrets = [secret(name, f"{{{{ {name} }}}}", "api", KEEPS) for name in ("private_key", other)]
-    assert bool(list(split_credential_holds(desired_of(secrets=secrets)))) == split
+    assert bool(list(holds_for_fields_split_across_secrets(desired_of(secrets=secrets)))) == split
 
 
 def test_an_engines_other_values_have_a_form_and_those_of_kv_do_not():

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.inputs.inferred import infer_vault_view, with_mirrored_tree_secrets
-from bridge.decide.inputs.resolve import resolve
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import CreateSecret, NoteState
@@ -279,7 +279,7 @@ def test_name_that_awaits_adoption_is_needed() -> None:
     world = _world(["a", "b"])
     request = OperatorRequest(do=RequestCommand.ADOPT, at=PATH_CREATED, why="")
     swarm = replace(world.swarm, wishes={"shop_b": request})
-    secrets = resolve(_desired(), replace(world, swarm=swarm)).desired.secrets
+    secrets = resolve_trees_and_labels(_desired(), replace(world, swarm=swarm)).desired.secrets
     assert [secret.name for secret in secrets] == ["shop_b"]
     swarm = replace(swarm, wishes={"shop_b": replace(request, refused="no")})
     plan = plan_of(_desired(), replace(world, swarm=swarm))
@@ -289,7 +289,7 @@ def test_name_that_awaits_adoption_is_needed() -> None:
 
 def test_only_needed_paths_are_watched() -> None:
     world = _world(["a", "b"], [_api("shop_b")])
-    assert resolve(_desired(), world).desired.sources == (APPS.below("b"), APPS)
+    assert resolve_trees_and_labels(_desired(), world).desired.sources == (APPS.below("b"), APPS)
 
 
 def _previews(listed: Iterable[str] | Unreadable) -> World:
@@ -315,12 +315,14 @@ def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None
 @pytest.mark.parametrize("mirror_all", [False, True])
 def test_a_missing_folder_has_no_paths(mirror_all: bool) -> None:
     world = _previews(Unreadable(Reason.PATH_MISSING, "there is no path below it"))
-    assert not resolve(_desired(replace(TREE, mirror_all=mirror_all)), world).desired.secrets
+    assert not resolve_trees_and_labels(
+        _desired(replace(TREE, mirror_all=mirror_all)), world
+    ).desired.secrets
 
 
 @pytest.mark.parametrize("listed", ["abc", DENIED])
 def test_an_alias_follows_a_path_that_may_exist(listed: str | Unreadable) -> None:
-    assert len(resolve(_desired(), _previews(listed)).desired.secrets) == 3
+    assert len(resolve_trees_and_labels(_desired(), _previews(listed)).desired.secrets) == 3
 
 
 @pytest.mark.parametrize(("age", "lapses"), [(0, False), (60, True)])

@@ -7,7 +7,10 @@ from unittest.mock import sentinel
 
 import pytest
 
-from bridge.decide.next_cycle.first_read import LAST_ANSWER_TIMEOUT, first_read_timeout
+from bridge.decide.next_cycle.first_read import (
+    LAST_ANSWER_TIMEOUT,
+    seconds_to_wait_for_unread_paths,
+)
 from bridge.model.stored.leased import Leased
 from bridge.model.vault.view import NOT_READ_YET
 from tests.bench.large import Size, swarm_of
@@ -19,8 +22,8 @@ UNREAD = replace(
 
 
 def test_the_pause_is_as_long_as_the_rate_limit_needs() -> None:
-    assert first_read_timeout(DESIRED, UNREAD, max_rps=2) == 3 + LAST_ANSWER_TIMEOUT
-    assert first_read_timeout(DESIRED, READ, max_rps=2) == 0
+    assert seconds_to_wait_for_unread_paths(DESIRED, UNREAD, max_rps=2) == 3 + LAST_ANSWER_TIMEOUT
+    assert seconds_to_wait_for_unread_paths(DESIRED, READ, max_rps=2) == 0
 
 
 @pytest.mark.parametrize(
@@ -30,11 +33,11 @@ def test_the_pause_is_as_long_as_the_rate_limit_needs() -> None:
 )
 def test_known_work_does_not_wait(work) -> None:
     world = replace(UNREAD, swarm=replace(UNREAD.swarm, **work))
-    assert first_read_timeout(DESIRED, world, max_rps=2) == 0
+    assert seconds_to_wait_for_unread_paths(DESIRED, world, max_rps=2) == 0
 
 
 def test_a_lease_does_not_wait() -> None:
     first, *others = UNREAD.swarm.versions
     versions = (replace(first, leased=Leased(role="r", lease="l", accessor="a")), *others)
     swarm = replace(UNREAD.swarm).with_secrets(UNREAD.swarm.secret_by_id, versions)
-    assert first_read_timeout(DESIRED, replace(UNREAD, swarm=swarm), max_rps=2) == 0
+    assert seconds_to_wait_for_unread_paths(DESIRED, replace(UNREAD, swarm=swarm), max_rps=2) == 0

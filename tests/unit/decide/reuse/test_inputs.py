@@ -5,7 +5,7 @@ from dataclasses import fields, replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.reuse.inputs import changed_input_keys, needs_full_decision
+from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.swarm.links import secret_key
@@ -26,24 +26,24 @@ def changed(name, value):
 @pytest.mark.parametrize("name", BY_SECRET)
 def test_an_entry_of_the_state_config_concerns_its_secret(name):
     after = changed(name, {"db": object()})
-    assert not needs_full_decision(BEFORE, after)
-    assert list(changed_input_keys(BEFORE, after)) == [secret_key("db")]
+    assert not must_decide_all_secrets(BEFORE, after)
+    assert list(keys_of_changed_inputs(BEFORE, after)) == [secret_key("db")]
 
 
 @pytest.mark.parametrize("name", BY_ID)
 def test_an_id_concerns_its_object(name):
     after = changed(name, frozenset({"id"}))
-    assert not needs_full_decision(BEFORE, after)
-    assert list(changed_input_keys(BEFORE, after)) == ["id"]
+    assert not must_decide_all_secrets(BEFORE, after)
+    assert list(keys_of_changed_inputs(BEFORE, after)) == ["id"]
 
 
 def test_any_other_field_of_the_swarm_concerns_all_secrets():
     for name in {field.name for field in fields(SwarmView)} - {*BY_SECRET, *BY_ID, "audit"}:
         concerns_all = name not in NOT_COMPARED
-        assert needs_full_decision(BEFORE, changed(name, object())) == concerns_all, name
+        assert must_decide_all_secrets(BEFORE, changed(name, object())) == concerns_all, name
 
 
 def test_any_setting_concerns_all_secrets():
     for field in fields(Desired):
         after = replace(BEFORE, desired=replace(BEFORE.desired, **{field.name: object()}))
-        assert needs_full_decision(BEFORE, after) == (field.name != "secrets"), field.name
+        assert must_decide_all_secrets(BEFORE, after) == (field.name != "secrets"), field.name

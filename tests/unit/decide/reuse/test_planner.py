@@ -113,7 +113,7 @@ def test_an_update_rests_on_the_versions_of_a_shared_secret_but_not_on_its_servi
     crowd = Crowd(8, shared=True)
     crowd.rotate(2)
     crowd.run(2)
-    ids = crowd.process().planner.input_ids_of(crowd.plan.chains)
+    ids = crowd.process().planner.object_ids_that_actions_depend_on(crowd.plan.chains)
     assert ids.intersection(crowd.ids) == {crowd.ids[2]}
     assert crowd.look().versions_of("default", "ca")[0].id in ids
 

@@ -5,7 +5,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.cycle import decide_with_steps
-from bridge.decide.rollout.binding.damage import SpecDamage, forgotten_version_ids, repair_versions
+from bridge.decide.rollout.binding.damage import (
+    SpecDamage,
+    removed_version_ids_still_referenced,
+    versions_that_may_repair_spec,
+)
 from bridge.model.configuration.desired import FileFields, Mapping, Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, RollService
@@ -120,7 +124,7 @@ def test_a_secret_that_is_not_understood_was_not_removed(unread, damage):
 def test_only_a_removed_version_ties_an_unlisted_service_to_the_secret(name, listed, swarm, ids):
     world = kv_world(service_of("api", name), GOOD | BAKED, **swarm)
     (target,) = decide_with_steps(desired_of(*listed), world, Memory(), NOW).versions.targets
-    assert list(forgotten_version_ids(target, world.swarm)) == ids
+    assert list(removed_version_ids_still_referenced(target, world.swarm)) == ids
 
 
 @pytest.mark.parametrize(
@@ -135,7 +139,7 @@ def test_only_a_removed_version_ties_an_unlisted_service_to_the_secret(name, lis
 )
 def test_a_repair_brings_nothing_new_or_doubtful(spec, second, best):
     binding = rollout_in(kv_world(service_of("api", *spec), GOOD, second)).bindings["db"]
-    versions = repair_versions(binding.service, binding.target, binding.current)
+    versions = versions_that_may_repair_spec(binding.service, binding.target, binding.current)
     assert next(versions).docker_name == best
 
 

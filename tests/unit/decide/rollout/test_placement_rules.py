@@ -5,9 +5,16 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.rollout.binding.damage import SpecDamage
-from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node, no_node_hold
+from bridge.decide.rollout.situations.placement import (
+    hold_if_no_node_takes_task,
+    is_untried_for_lack_of_node,
+)
 from bridge.model.reasons import Reason, State
-from bridge.model.swarm.placement import Unschedulable, skipped_nodes, why_unschedulable
+from bridge.model.swarm.placement import (
+    Unschedulable,
+    paused_nodes_skipped_by_update,
+    why_unschedulable,
+)
 from bridge.model.swarm.service import ServiceMode
 from tests.support.builders import NOW, desired_of, secret_of, service_of, task_of, wanted
 from tests.unit.decide.rollout.damage_scenes import BLOCKED, WEB, rollout_in
@@ -56,7 +63,9 @@ def test_a_change_goes_ahead_only_where_it_helps(change, ended, newest, goes_ahe
         rollout = rollout_in(world_with(newest, [service, WEB], [task]))
         binding = rollout.bindings["db"]
         binding = replace(binding, target=replace(binding.target, ended=frozenset(ended)), **change)
-        assert (no_node_hold(rollout, binding) is None) == (situation in goes_ahead), situation
+        assert (hold_if_no_node_takes_task(rollout, binding) is None) == (
+            situation in goes_ahead
+        ), situation
 
 
 @pytest.mark.parametrize(
@@ -100,7 +109,7 @@ def test_a_task_that_waits_during_a_rollout_degrades_no_other_secret():
     key = secret_of(1, name="key", labels=GOOD)
     world = world_with(record("api", "db_v1"), [api], [waiting], more=[key])
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api")])
-    assert rollout_in(world, desired).failure_on("key") is None
+    assert rollout_in(world, desired).top_failure_for_secret("key") is None
 
 
 FULL = Unschedulable(why=TOO_LARGE, unplaced=True)
@@ -140,7 +149,9 @@ def test_only_the_present_tasks_show_that_there_is_no_node(fields, tasks, no_nod
 )
 def test_swarm_skips_only_a_global_services_paused_nodes(kind, fields, is_skipped):
     tasks = [replace(RUNNING, **fields)]
-    skipped = skipped_nodes(replace(API, kind=kind), tasks, frozenset({"id-db_v2"}))
+    skipped = paused_nodes_skipped_by_update(
+        replace(API, kind=kind), tasks, frozenset({"id-db_v2"})
+    )
     assert skipped == ({PAUSED.id} if is_skipped else set())
 
 

@@ -79,7 +79,7 @@ def test_a_starting_task_is_no_outage_though_swarm_reports_completion():
 
 
 def test_a_due_try_looks_for_its_moment_every_second(monkeypatch):
-    monkeypatch.setattr(TaskHistory, "is_between_attempts", lambda *_: False)
+    monkeypatch.setattr(TaskHistory, "is_failing_slot_awaiting_next_task", lambda *_: False)
     shop = OneService()
     shop.swarm.rejected |= {"db1", "db2"}
     shop.vault.write("db", "db2")

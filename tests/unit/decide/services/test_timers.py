@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.services.trials import alias_trials_of
+from bridge.decide.services.trials import times_on_aliased_versions
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds, worker_exits_of
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate, WakeUpdater
-from bridge.model.cycle.memory import AliasTrial, Memory
+from bridge.model.cycle.memory import Memory, TimeOnAliasedVersion
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.finished_tasks import with_finish_times_corrected
 from bridge.model.swarm.service import UpdateState
@@ -277,6 +277,6 @@ def test_a_first_run_that_outlasts_the_delay_counts_in_full():
 @pytest.mark.parametrize(("tasks", "seconds"), [(ran_once(), 1), (ran_once()[1:], 0)])
 def test_a_timers_delay_counts_towards_a_trial_only_after_a_run(tasks, seconds):
     key = (API.id, "id-db_v2")
-    memory = Memory(trials={key: AliasTrial(looked=NOW - 1)})
+    memory = Memory(trials={key: TimeOnAliasedVersion(looked=NOW - 1)})
     context = Context(DESIRED, rolling(tasks, 2.0, TIMER), memory, NOW)
-    assert alias_trials_of(context)[key].current == seconds
+    assert times_on_aliased_versions(context)[key].current == seconds

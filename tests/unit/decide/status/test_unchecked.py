@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.status.unchecked import with_leaders_precheck_state
+from bridge.decide.status.unchecked import with_prechecks_skipped_by_leader
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder
 from bridge.model.cycle.unchecked import UncheckedCause
@@ -31,7 +31,9 @@ def _cause(
     desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)])
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")] if used else [])
     stored = LeaderLeaseHolder.read({HOLDER_LABEL: holder.write()}) if holder else None
-    plan = with_leaders_precheck_state(plan_of(desired, world), stored, desired, world.swarm, NOW)
+    plan = with_prechecks_skipped_by_leader(
+        plan_of(desired, world), stored, desired, world.swarm, NOW
+    )
     return plan.conditions[0].unchecked
 
 

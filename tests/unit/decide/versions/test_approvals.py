@@ -4,7 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.approvals import approval_for, merge_with_earlier_approval
+from bridge.decide.versions.approvals import (
+    approval_of_waiting_version,
+    merge_with_earlier_approval,
+)
 from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import MintGeneration, NoteState, RollService
@@ -101,7 +104,7 @@ def test_a_requested_generation_is_issued_and_rolled_outside_windows():
     held = leased_world([first], api, wishes=ROTATE)
     assert not actions_of(plan_of(desired, held), MintGeneration)
 
-    approval = approval_for(TERMS, held.swarm.versions, held.swarm)
+    approval = approval_of_waiting_version(TERMS, held.swarm.versions, held.swarm)
     assert (approval.version, approval.created) == (2, NEXT_GENERATION)
     approvals = {"db": Approval.read(approval.write())}
     plan = plan_of(desired, leased_world([first], api, wishes=ROTATE, approvals=approvals))
@@ -131,17 +134,20 @@ def test_a_later_rollback_ends_the_approval_of_the_next_generation(rolled_back_a
 
 def test_no_generation_is_approved_that_nobody_has_requested():
     swarm = leased_world([generation_secret(1)], [service_of("api", "db_v1")]).swarm
-    assert approval_for(TERMS, swarm.versions, swarm) is None
+    assert approval_of_waiting_version(TERMS, swarm.versions, swarm) is None
 
 
 def test_no_version_is_approved_during_a_rollback():
     rollback = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
     swarm = world_of(document(2), [secret_of(1), secret_of(2)], wishes=rollback).swarm
-    assert approval_for(TERMS, swarm.versions_of("default", "db"), swarm) is None
+    assert approval_of_waiting_version(TERMS, swarm.versions_of("default", "db"), swarm) is None
 
 
 def test_a_rollout_that_has_begun_needs_an_approval_only_for_windows_or_waves():
     begun = secret_of(2, labels={"vault-bridge.roll.id-a": '{"at": "t", "done": "t"}'})
     swarm = world_of(document(2), [begun], [service_of("a", "db_v2")]).swarm
-    assert approval_for(TERMS, swarm.versions, swarm).version == 2
-    assert approval_for(replace(TERMS, outside_windows=False), swarm.versions, swarm) is None
+    assert approval_of_waiting_version(TERMS, swarm.versions, swarm).version == 2
+    assert (
+        approval_of_waiting_version(replace(TERMS, outside_windows=False), swarm.versions, swarm)
+        is None
+    )

@@ -9,7 +9,7 @@ import pytest
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.errors import Exit
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
-from bridge.model.cycle.plan import paths_to_confirm
+from bridge.model.cycle.plan import vault_paths_to_read_again
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import (
     BlockedRollout,
@@ -218,7 +218,7 @@ def test_the_path_of_a_version_is_read_again_before_an_update():
         (world(vault(2), GOOD, FAILED, on="db_v2"), {PATH}),
         (world(vault(2), GOOD, GOOD, on="db_v2"), set()),
     ):
-        assert paths_to_confirm(plan_of(desired_of("api"), observed), observed) == paths
+        assert vault_paths_to_read_again(plan_of(desired_of("api"), observed), observed) == paths
 
 
 # --- a failure outlives its service ---------------------------------------------------------------

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.model.configuration.window import Window, longest_closure
+from bridge.model.configuration.window import Window, longest_seconds_without_window
 from tests.support.builders import NOW
 
 
@@ -23,4 +23,4 @@ from tests.support.builders import NOW
 def test_the_longest_closure_is_the_same_at_any_time(windows, hours):
     parsed = [Window.read(allow, zone) for allow, zone in windows]
     for hour in range(0, 168, 17):
-        assert longest_closure(parsed, NOW + hour * 3600) == hours * 3600
+        assert longest_seconds_without_window(parsed, NOW + hour * 3600) == hours * 3600

@@ -7,7 +7,13 @@ from typing import Any
 
 import pytest
 
-from bridge.model.cycle.memory import AliasTrial, Backoff, Memory, PendingConfirmation, TaskWatch
+from bridge.model.cycle.memory import (
+    Backoff,
+    Memory,
+    PendingConfirmation,
+    TaskWatch,
+    TimeOnAliasedVersion,
+)
 from bridge.model.reasons import Reason
 from tests.support.builders import NOW, identity, life
 
@@ -32,7 +38,7 @@ FULL = Memory(
     lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
-    trials={("s", "a"): AliasTrial(earlier=4.0, current=2.0, looked=NOW - 1)},
+    trials={("s", "a"): TimeOnAliasedVersion(earlier=4.0, current=2.0, looked=NOW - 1)},
     values=frozenset({"db_v1"}),
     lives={"i": life()},
 )

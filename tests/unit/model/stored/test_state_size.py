@@ -11,7 +11,7 @@ from bridge.model.stored.requests import (
     read_operator_requests,
     read_pauses,
 )
-from bridge.model.stored.state_size import MAX_BYTES, StateFull, fit_labels_to_limit
+from bridge.model.stored.state_size import MAX_BYTES, StateConfigFull, fit_labels_to_limit
 from bridge.model.versions.labels import REFUSED, REFUSED_WRITE
 
 PAUSED = {PAUSE: Pause("t", "an incident").write()}
@@ -26,7 +26,7 @@ def test_refusals_are_stored_as_far_as_they_fit_and_leave_room_for_requests():
     stored = fit_labels_to_limit({}, refusals)
     assert 900 < len(stored) < 1000
     assert fit_labels_to_limit(stored, refusals) == stored  # so no cycle writes again
-    with pytest.raises(StateFull):
+    with pytest.raises(StateConfigFull):
         fit_labels_to_limit(stored, stored | many(REFUSED, 2))
     requested = stored | many(REQUEST_PREFIX, 200)
     assert fit_labels_to_limit(stored, requested) == requested
@@ -34,7 +34,7 @@ def test_refusals_are_stored_as_far_as_they_fit_and_leave_room_for_requests():
 
 def test_a_full_config_refuses_requests_but_may_shrink():
     full = many(REQUEST_PREFIX, 1400)
-    with pytest.raises(StateFull, match="the limit is 1,300,000"):
+    with pytest.raises(StateConfigFull, match="the limit is 1,300,000"):
         fit_labels_to_limit(full, many(REQUEST_PREFIX, 1401))
     assert fit_labels_to_limit(full, many(REQUEST_PREFIX, 1399)) == many(REQUEST_PREFIX, 1399)
     assert fit_labels_to_limit(full, full | PAUSED) == full | PAUSED

@@ -9,7 +9,7 @@ import pytest
 from bridge.model.configuration.desired import FileFields
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.allowed import Allowance, forbidden_change
+from bridge.model.swarm.allowed import AllowedReferenceChanges, forbidden_change
 from bridge.model.swarm.service import Reference
 from bridge.model.versions.labels import INSTANCE
 from tests.support.builders import reference, secret_of, unmanaged_secret, wanted
@@ -25,7 +25,7 @@ UNMAPPED, MAPPED, AT_DB = (), (FileFields(),), (FileFields(target="db"),)
 
 
 def is_allowed(before, after, files=UNMAPPED, records=()) -> bool:
-    allowance = Allowance(
+    allowance = AllowedReferenceChanges(
         instance="default",
         secret=wanted("db"),
         files=files,

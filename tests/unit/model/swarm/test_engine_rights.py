@@ -13,7 +13,7 @@ from bridge.errors import BridgeError, NotGranted, SwarmRefused
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import lease_config_name
-from bridge.model.swarm.engine_rights import RIGHTS, EngineRight
+from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from bridge.model.versions.names import state_config_name
 from bridge.report.policy.engine import engine_calls_table, haproxy_config
 from bridge.servers.swarm import Swarm
@@ -71,7 +71,7 @@ def asked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, list[s
     engine.close()
 
 
-def _granting(request: str) -> list[EngineRight]:
+def _granting(request: str) -> list[PermittedEngineCall]:
     method, target = request.split(" ", 1)
     return [r for r in RIGHTS if r.method == method and re.search(r.pattern, target)]
 

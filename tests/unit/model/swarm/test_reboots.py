@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.swarm.reboots import rebooted_ids
+from bridge.model.swarm.reboots import task_ids_lost_in_reboot
 from bridge.model.swarm.service import Task
 
 
@@ -76,7 +76,7 @@ CASES = {
 def test_the_signs_of_a_reboot(case, skew):
     """A wrong clock on the node may hide a reboot, but a plain crash stays one."""
     tasks, expected = CASES[case]
-    found = rebooted_ids([replace(each, seen=each.seen + skew) for each in tasks])
+    found = task_ids_lost_in_reboot([replace(each, seen=each.seen + skew) for each in tasks])
     if not skew:
         assert found == expected
     elif case != "connected long after it":
@@ -85,4 +85,4 @@ def test_the_signs_of_a_reboot(case, skew):
 
 def test_a_crash_loop_outlasts_a_reconnect():
     loop = [task(f"t{number}", 1000 + 6 * number, 1006 + 6 * number) for number in range(5)]
-    assert rebooted_ids([OLD_REPORTED_AGAIN, *loop]) == {"t0", "t1"}
+    assert task_ids_lost_in_reboot([OLD_REPORTED_AGAIN, *loop]) == {"t0", "t1"}

@@ -7,7 +7,12 @@ import json
 import pytest
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import BlockedRollout, Quarantine, QuarantineCause, masked_marks
+from bridge.model.stored.marks import (
+    BlockedRollout,
+    Quarantine,
+    QuarantineCause,
+    labels_with_engine_errors_masked,
+)
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.service import START_FAILED
 from bridge.model.text.masking import (
@@ -153,12 +158,12 @@ def test_labels_of_an_earlier_release_are_read_masked() -> None:
     assert block
     assert "Hunter" not in block.why + quarantine.why
 
-    masked = masked_marks(labels)
+    masked = labels_with_engine_errors_masked(labels)
     assert masked == {
         "vault-bridge.blocked.s": block.write(),
         "vault-bridge.aside.s": quarantine.write(),
     }
-    assert masked_marks(labels | masked) == {}
+    assert labels_with_engine_errors_masked(labels | masked) == {}
 
 
 def test_refusal_of_an_earlier_release_is_read_masked_and_equals_its_label() -> None:

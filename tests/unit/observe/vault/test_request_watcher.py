@@ -19,7 +19,9 @@ from bridge.observe.vault.requests import NO_VERSIONS, RequestWatcher
     ],
 )
 def test_a_pause_is_seen_right_after_an_outage_of_vault(monkeypatch, error, is_read_again):
-    monkeypatch.setattr(requests, "read_versions", Mock(side_effect=[error, NO_VERSIONS]))
+    monkeypatch.setattr(
+        requests, "read_kv_version_metadata", Mock(side_effect=[error, NO_VERSIONS])
+    )
     monkeypatch.setattr(requests, "FRESH_READ_TIMEOUT", 60.0)
     watcher = RequestWatcher(Mock(), Mock(), Mock)
     with watcher.watching(lambda: None):

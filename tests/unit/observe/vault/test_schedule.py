@@ -13,9 +13,9 @@ from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
     VaultSchedule,
-    list_pause,
-    requests_with_listings,
-    watch_period,
+    poll_period_per_path,
+    request_count_including_listings,
+    seconds_between_tree_listings,
 )
 from bridge.sources.kv.source import KvPath
 
@@ -232,7 +232,7 @@ def test_priorities_survive_a_change_of_units() -> None:
 def test_period_is_the_configured_one_or_limited_by_max_rps(
     interval: float | None, units: int, rps: float, period: float
 ) -> None:
-    assert watch_period(interval, units, rps) == pytest.approx(period)
+    assert poll_period_per_path(interval, units, rps) == pytest.approx(period)
 
 
 @pytest.mark.parametrize(
@@ -243,9 +243,9 @@ def test_large_tree_does_not_slow_the_polling_of_other_paths(
     units: int, requests: int, interval: float | None
 ) -> None:
     """The tree is listed as often as `max_rps` leaves room for (I8)."""
-    period = watch_period(interval, requests_with_listings(units, requests), 40.0)
+    period = poll_period_per_path(interval, request_count_including_listings(units, requests), 40.0)
     assert period <= max(1.5 * units / 20, interval or SHORTEST_PERIOD)
-    pause = max(period, list_pause(requests, units, period, 40.0))
+    pause = max(period, seconds_between_tree_listings(requests, units, period, 40.0))
     assert units / period + requests / pause <= 30.001
 
 

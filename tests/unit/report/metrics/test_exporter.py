@@ -12,7 +12,7 @@ import pytest
 from prometheus_client.openmetrics import parser as openmetrics
 from prometheus_client.parser import text_string_to_metric_families
 
-from bridge.decide.status.unchecked import with_unchecked_causes
+from bridge.decide.status.unchecked import with_reasons_for_skipped_precheck
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.actions import (
@@ -364,7 +364,8 @@ def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge
     assert report
     assert report.plan
     report = replace(
-        report, plan=with_unchecked_causes(report.plan, {"db": UncheckedCause.NO_PASSWORD})
+        report,
+        plan=with_reasons_for_skipped_precheck(report.plan, {"db": UncheckedCause.NO_PASSWORD}),
     )
     bridge.metrics.observe(report)
     bridge.known = replace(bridge.known, report=report, seen=report)

@@ -37,7 +37,16 @@ from bridge.report.page.render import headers, render_page, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import vault_ui_url
 from bridge.report.page.times import ago, relative_time, two_unit_duration
-from bridge.report.page.view import Attention, Fact, PageView, Query, Rotation, Row, Severity, Span
+from bridge.report.page.view import (
+    Attention,
+    PageView,
+    Query,
+    Rotation,
+    Row,
+    Severity,
+    StatusLine,
+    TimeSpan,
+)
 from bridge.report.remedies import read_page, remedy
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -145,7 +154,7 @@ def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
     assert view.tone == Severity.BAD
     assert view.headline == "Not known now. All 12 secrets are current."
     assert view.detail.startswith("That was 3m ago.")
-    assert view.facts[0] == Fact("Bridge", "waits")
+    assert view.facts[0] == StatusLine("Bridge", "waits")
     (banner,) = view.banners
     assert "connection refused. What is shown is 3m old." in banner.text
     assert len(rows(view)) == 12
@@ -161,7 +170,7 @@ def test_unread_vault_is_not_shown_as_unreachable() -> None:
     view = view_of(replace(bridge_state, seen=replace(bridge_state.seen, world=world)))
     assert (view.tone, view.headline) == (Severity.MOVES, "The first look at Vault is under way.")
     assert not view.banners
-    assert Fact("Vault", "is asked for the first time") in view.facts
+    assert StatusLine("Vault", "is asked for the first time") in view.facts
 
 
 ENDS = timestamp(page_scenes.NOW + 22 * 60)
@@ -370,11 +379,11 @@ def test_credentials_overlap_from_issue_until_the_older_is_revoked() -> None:
     old = _version(role, 1, NOW - 900, **labels, **{EXPIRED_OR_REVOKED: timestamp(NOW - 100)})
     new = _version(role, 2, NOW - 300, **labels)
     assert [rotation.both for rotation in _rotations(new, old)] == [
-        Span(NOW - 300, NOW - 100),
+        TimeSpan(NOW - 300, NOW - 100),
         None,
     ]
     alive = _version(role, 1, NOW - 900, **labels)
-    assert _rotations(new, alive)[0].both == Span(NOW - 300, None)
+    assert _rotations(new, alive)[0].both == TimeSpan(NOW - 300, None)
 
 
 def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> None:
@@ -385,7 +394,7 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     good = _version(
         path, 2, NOW - 300, page_scenes.PATH_CREATED, **rolled, **{GOOD: timestamp(NOW - 100)}
     )
-    assert _rotations(good, old)[0].both == Span(NOW - 290, NOW - 150)
+    assert _rotations(good, old)[0].both == TimeSpan(NOW - 290, NOW - 150)
     mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 180), "it fails").write()
     failed = _version(
         path, 2, NOW - 300, page_scenes.PATH_CREATED, **rolled, **{quarantine_label_name("s"): mark}
@@ -393,9 +402,9 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     kept = _version(path, 1, NOW - 900, page_scenes.PATH_CREATED)
     (newest, _) = _rotations(failed, kept)
     assert newest.aside
-    assert newest.both == Span(NOW - 290, NOW - 180)
+    assert newest.both == TimeSpan(NOW - 290, NOW - 180)
     # Another service has converged on it, and keeps it.
-    assert rotations_of((failed, kept), {}, {failed.id})[0].both == Span(NOW - 290, None)
+    assert rotations_of((failed, kept), {}, {failed.id})[0].both == TimeSpan(NOW - 290, None)
 
 
 def test_the_drawing_has_a_lane_for_each_version_and_stays_within_its_box() -> None:

@@ -13,7 +13,7 @@ from bridge.model.stored.requests import (
     RequestCommand,
 )
 from bridge.model.versions.labels import OPERATOR_REQUEST
-from bridge.report.status.marks import marks_of
+from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.one_secret import secret_details_json
 from tests.support.builders import (
     desired_of,
@@ -35,7 +35,7 @@ def test_all_pending_requests_are_listed() -> None:
         then=(OperatorRequest(do=RequestCommand.ROTATE, at=AT, to=2, why="it leaked"),),
     )
     swarm = world_of(document(1), wishes={"db": request}).swarm
-    assert [str(mark) for mark in marks_of("db", (), swarm)] == [
+    assert [str(mark) for mark in stored_notes_of("db", (), swarm)] == [
         f"Operator: retry ({AT})",
         f"Operator: rotate ({AT}): it leaked",
     ]
@@ -63,7 +63,7 @@ def test_each_mark_names_operator_request_and_reason() -> None:
     (condition,) = plan_of(desired_of("api"), world).conditions
     versions = world.swarm.versions_of("default", "db")
     shown = secret_details_json(condition, world.swarm, "default")["marks"]
-    assert shown == [str(mark) for mark in marks_of("db", versions, world.swarm)]
+    assert shown == [str(mark) for mark in stored_notes_of("db", versions, world.swarm)]
     assert shown == [
         f"Operator alice@desk: pause of this secret ({AT}): freeze",
         "v3 is refused (FieldMissing): no field password",

@@ -16,7 +16,7 @@ from bridge.model.versions.labels import GOOD
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.report.status.exits import exit_code
 from bridge.report.status.messages import message_and_step_lines
-from bridge.report.status.pending import with_unstarted_changes
+from bridge.report.status.pending import plan_as_shown_by_status
 from tests.support.builders import (
     PATH_CREATED,
     desired_of,
@@ -46,7 +46,7 @@ def _status(
 ) -> tuple[State, str]:
     """Return the state of ``db``, and the text that `status` prints below its table."""
     world = world_of(document(2), secrets, SERVICES)
-    plan = with_unstarted_changes(plan_of(desired_of("api", "web"), world), requests, leader)
+    plan = plan_as_shown_by_status(plan_of(desired_of("api", "web"), world), requests, leader)
     (condition,) = plan.conditions
     return condition.state, "\n".join(message_and_step_lines(condition, holds=plan.holds))
 
@@ -71,9 +71,9 @@ def test_a_rollout_that_nobody_will_finish_is_held(names: list[str], update: Upd
     services = [service_of("api", "db_v2", update=update), *SERVICES[1:]]
     plan = plan_of(desired_of(*names), world_of(document(2), [OLD, new], services[: len(names)]))
     assert plan.conditions[0].state == State.ROLLING
-    assert exit_code(with_unstarted_changes(plan, {}, "vm1")) == Exit.DONE
+    assert exit_code(plan_as_shown_by_status(plan, {}, "vm1")) == Exit.DONE
 
-    shown = with_unstarted_changes(plan, {}, "")
+    shown = plan_as_shown_by_status(plan, {}, "")
     (condition,) = shown.conditions
     for part in (condition, *condition.services):
         assert (part.state, part.reason) == (State.HELD, Reason.NO_BRIDGE)
@@ -86,10 +86,10 @@ def test_a_deploy_needs_no_bridge_unless_another_service_waits() -> None:
     world = world_of(document(2), [OLD, secret_of(2)], [deployed])
     plan = plan_of(desired_of("api"), world)
     assert plan.conditions[0].reason == Reason.ROLLING
-    assert with_unstarted_changes(plan, {}, "") == plan
+    assert plan_as_shown_by_status(plan, {}, "") == plan
 
     world = world_of(document(2), [OLD, secret_of(2)], [deployed, SERVICES[1]])
-    (condition,) = with_unstarted_changes(
+    (condition,) = plan_as_shown_by_status(
         plan_of(desired_of("api", "web"), world), {}, ""
     ).conditions
     assert [service.reason for service in condition.services] == [Reason.ROLLING, Reason.NO_BRIDGE]
@@ -99,8 +99,8 @@ def test_a_deploy_needs_no_bridge_unless_another_service_waits() -> None:
 def test_a_request_that_nobody_carries_out_is_no_success() -> None:
     plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
     requests = {"db": OperatorRequest(do=RequestCommand.RESYNC, at=PATH_CREATED)}
-    assert exit_code(with_unstarted_changes(plan, requests, "vm1")) == Exit.DONE
-    assert exit_code(with_unstarted_changes(plan, requests, "")) == Exit.HELD
+    assert exit_code(plan_as_shown_by_status(plan, requests, "vm1")) == Exit.DONE
+    assert exit_code(plan_as_shown_by_status(plan, requests, "")) == Exit.HELD
 
 
 @pytest.mark.parametrize("leader", ["", "vm1"])
@@ -120,8 +120,8 @@ def test_pending_request_is_shown_and_not_advised_again(leader: str) -> None:
 def test_blocked_request_is_shown_with_the_cause() -> None:
     plan = plan_of(desired_of("api", "web"), world_of(document(1), [OLD], SERVICES))
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED)}
-    (free,) = with_unstarted_changes(plan, requests, "vm1").conditions
-    (held,) = with_unstarted_changes(plan, requests, "vm1", {"db": "it is paused"}).conditions
+    (free,) = plan_as_shown_by_status(plan, requests, "vm1").conditions
+    (held,) = plan_as_shown_by_status(plan, requests, "vm1", {"db": "it is paused"}).conditions
     assert (free.state, held.state) == (State.ROLLING, State.HELD)
     assert held.message.endswith("the bridge on vm1 carries it out once it can: it is paused")
 
@@ -144,7 +144,7 @@ def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
     plan = plan_of(desired_of("api", "web"), world)
     assert plan.conditions[0].state == State.SYNCED
     plan = replace(plan, conditions=(replace(plan.conditions[0], unused=(1,)),))
-    (condition,) = with_unstarted_changes(plan, {"db": wish}, "").conditions
+    (condition,) = plan_as_shown_by_status(plan, {"db": wish}, "").conditions
     assert condition.unused == ()
     assert (condition.state, condition.message.partition(";")[0]) == (
         State.HELD,
@@ -165,7 +165,7 @@ def test_expired_credential_is_named_along_with_the_request() -> None:
         plan.conditions[0], state=State.HELD, reason=Reason.LEASE_ENDING, message=message
     )
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED)}
-    (condition,) = with_unstarted_changes(
+    (condition,) = plan_as_shown_by_status(
         replace(plan, conditions=(expired,)), requests, "vm1"
     ).conditions
     assert condition.reason == Reason.LEASE_ENDING
@@ -183,7 +183,7 @@ def test_a_failure_keeps_its_reason_while_a_request_is_pending():
     )
     plan = plan_of(desired_of("api"), world_of(document(2), [OLD, failed], SERVICES[:1]))
     retry = {"db": OperatorRequest(do=RequestCommand.RETRY, at=PATH_CREATED)}
-    (condition,) = with_unstarted_changes(plan, retry, "vm1").conditions
+    (condition,) = plan_as_shown_by_status(plan, retry, "vm1").conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.ROLL_FAILED)
     text = " ".join(message_and_step_lines(condition))
     assert "retry is asked for" in text

@@ -17,7 +17,7 @@ from bridge.model.configuration.settings import (
     TokenFile,
     VaultSettings,
 )
-from bridge.servers.vault.credential import LoginCredential, text_of
+from bridge.servers.vault.credential import LoginCredential, decode_and_strip
 from bridge.servers.vault.http import Http, RateLimit
 
 _CANARY = "c4n4ry"
@@ -37,7 +37,7 @@ _CANARY = "c4n4ry"
 )
 def test_whitespace_and_byte_order_marks_are_stripped(content: bytes) -> None:
     """PowerShell writes a byte order mark when it redirects into a file."""
-    assert text_of(content) == "hvs.x"
+    assert decode_and_strip(content) == "hvs.x"
 
 
 class Files:

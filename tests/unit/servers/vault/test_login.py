@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from bridge.model.configuration.settings import AppRole
-from bridge.servers.vault.http import Api, Http
+from bridge.servers.vault.http import Http, HvacAdapter
 from bridge.servers.vault.login import Login
 from tests.support.processes import eventually
 
@@ -25,8 +25,8 @@ class _Http:
         self.lookups = 0
         self.go_on = threading.Event()
 
-    def api(self, _token: str = "") -> Api:
-        return Api(lambda method, *_: getattr(self, method)())
+    def api(self, _token: str = "") -> HvacAdapter:
+        return HvacAdapter(lambda method, *_: getattr(self, method)())
 
     def post(self) -> dict[str, Any]:
         self.logins += 1
