@@ -23,6 +23,7 @@ from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease
 from bridge.model.cycle.memory import Result
 from bridge.servers.swarm import Swarm
 from tests.support.bridges import BridgeService
+from tests.support.granted import labels_of
 from tests.support.lab import OWN_PID_NAMESPACE, Lab
 from tests.support.leases import LeasedDatabase
 from tests.support.processes import WAIT_TIMEOUT, eventually
@@ -83,6 +84,8 @@ def test_hung_leader_is_replaced_and_then_stands_by(lab: Lab) -> None:
             engine.hook = pass_through
             awake.set()
             eventually(lambda: first.leader != "")
+            # Until v3 has worked, v1 is the target of a rollback, and is not pruned.
+            eventually(lambda: "good" in labels_of(lab, "db")[3])
             _wait_for_value(lab, lab.rotate("db"))
             assert not first.leads
             # The hung writes were refused by compare-and-set, or had already been applied.
