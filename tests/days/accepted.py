@@ -57,6 +57,17 @@ def _release_meets_a_failure(record):
     return row.event in ("release", "slow-pull", "bad-release") and record.failures and is_held
 
 
+def _a_release_fails_on_the_revoked_value(record):
+    row = record.row
+    return (row.event, row.value, row.check) == ("release", "revoked", "slow-start")
+
+
+def _a_second_secret_meets_a_wrong_leak(record):
+    row = record.row
+    has_company = (row.secret, row.value, row.neighbour) == ("leak", "wrong", "second-key")
+    return has_company and _updates_take_minutes(record)
+
+
 def _a_restart_has_left_one_task(record):
     row = record.row
     if (row.value, row.event) != ("revoked", "force") or not record.helped_at or row.count == 1:
@@ -141,6 +152,18 @@ ACCEPTED = (
         "Tasks fail after a release. An update would take `docker service rollback` away.",
         _release_meets_a_failure,
         {"an end": OPERATOR, "no harm": OPERATOR},
+    ),
+    Accepted(
+        "A release fails on the revoked value. The update waits until the former release's last"
+        " task has lost its connections, and each new task then takes minutes to start.",
+        _a_release_fails_on_the_revoked_value,
+        {"an end": 300},
+    ),
+    Accepted(
+        "A leak's wrong successor fails while a second secret is on trial. Each is then tried"
+        " alone, and each try takes minutes.",
+        _a_second_secret_meets_a_wrong_leak,
+        {"an end": 1200},
     ),
     Accepted(
         "`--force` on a revoked password has left one task, on its open connections. Swarm may"
