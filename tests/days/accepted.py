@@ -68,6 +68,11 @@ def _a_second_secret_meets_a_wrong_leak(record):
     return has_company and _updates_take_minutes(record)
 
 
+def _deploys_bring_a_revoked_second_secret_back(record):
+    row = record.row
+    return (row.event, row.neighbour) == ("deploys", "second-key-revoked") and bool(record.failures)
+
+
 def _a_restart_has_left_one_task(record):
     row = record.row
     if (row.value, row.event) != ("revoked", "force") or not record.helped_at or row.count == 1:
@@ -164,6 +169,12 @@ ACCEPTED = (
         " alone, and each try takes minutes.",
         _a_second_secret_meets_a_wrong_leak,
         {"an end": 1200},
+    ),
+    Accepted(
+        "Deploys bring a second secret's revoked value back through its alias. That fails the"
+        " first secret's rollout, which then waits for its next try.",
+        _deploys_bring_a_revoked_second_secret_back,
+        {"an end": 600},
     ),
     Accepted(
         "`--force` on a revoked password has left one task, on its open connections. Swarm may"
