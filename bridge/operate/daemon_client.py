@@ -51,10 +51,9 @@ class RunningLoop(Protocol):
     def memory(self) -> Memory:
         """The memory as of the latest cycle."""
 
-    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    # Programs implement this released protocol, and an alias would not reach their method.
+    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state; None while Vault is not watched."""
-
-    told = vault_snapshot  # type: ignore[misc]  # released name
 
 
 def snapshot_for_command(
@@ -65,7 +64,7 @@ def snapshot_for_command(
     Args:
         refresh: Labels of the sources to read again first.
     """
-    view = loop.vault_snapshot(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
+    view = loop.told(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
     if view is None:
         return None
     return {
