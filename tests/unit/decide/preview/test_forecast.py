@@ -92,7 +92,12 @@ def test_the_duration_follows_the_places_the_waves_and_the_bake(
 @pytest.mark.parametrize(
     ("service", "seconds"),
     [
-        ({"desired_tasks": 3, "delay": 10.0}, 3 * 2 + 2 * 10 + 5),
+        # Swarm waits after the last task too, and then watches it for a second longer than that.
+        ({"desired_tasks": 3, "delay": 10.0}, 3 * (2 + 10) + 11),
+        ({"desired_tasks": 3, "delay": 1.0}, 3 * (2 + 1) + 5),
+        ({"desired_tasks": 3, "parallelism": 2}, 2 * 2 + 5),
+        ({"desired_tasks": 3, "parallelism": 0}, 2 + 5),
+        ({"desired_tasks": 2, "probe_interval": 30.0}, 2 * (2 + 30) + 5),
         ({"desired_tasks": 0}, 1),
         ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 190.0}, 90),
         ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 101.0}, 7),
@@ -102,6 +107,10 @@ def test_an_update_takes_as_long_as_the_latest_or_is_guessed(
     service: dict[str, Any], seconds: float
 ) -> None:
     assert _duration(1, Rollout(bake=0.0), **service) == seconds
+
+
+def test_the_bake_overlaps_the_wait_after_the_last_task() -> None:
+    assert _duration(1, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 2 + 10 + 2 + 30
 
 
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:
