@@ -11,6 +11,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from math import ceil
 
 from bridge.decide.cycle import decide
 from bridge.decide.rollout.admitting.waves import waves_for
@@ -64,7 +65,7 @@ _REVOCATION_STEPS = frozenset(
 )
 
 _TASK_REPLACEMENT_SECONDS = 2.0
-"""A guess at the seconds in which Swarm stops one task and starts another."""
+"""A guess at the seconds in which Swarm stops one task and starts another, before any probe."""
 
 _TASKLESS_UPDATE_SECONDS = 1.0
 """Seconds for which a service counts towards ``max_in_flight`` if no task is replaced."""
@@ -182,9 +183,11 @@ def _estimated_seconds_for_all_rollouts(
         for service in services:
             settled_at = free_at[0] + _estimated_update_seconds(service)
             heapq.heapreplace(free_at, settled_at)
-            # Swarm's monitor period is the first part of the bake.
+            # The bake begins with the last task, while Swarm's update is still unfinished.
             bake = rollout.bake_and_proof_seconds(service.unhealthy_after)
-            baked_at = max(baked_at, settled_at + max(0.0, bake - service.monitor))
+            baked_at = max(
+                baked_at, settled_at + max(0.0, bake - _seconds_after_last_task(service))
+            )
         duration += baked_at
     return duration
 
@@ -196,9 +199,18 @@ def _estimated_update_seconds(service: Service) -> float:
     latest = service.update_completed - service.update_started
     if service.update == UpdateState.COMPLETED and latest >= service.monitor:
         return latest  # an update shorter than the monitor period would have replaced no task
-    # Swarm's default is one task at a time.
-    tasks = service.desired_tasks
-    return tasks * _TASK_REPLACEMENT_SECONDS + (tasks - 1) * service.delay + service.monitor
+    batches = ceil(service.desired_tasks / (service.parallelism or service.desired_tasks))
+    start = _TASK_REPLACEMENT_SECONDS + service.probe_interval
+    return batches * start + (batches - 1) * service.delay + _seconds_after_last_task(service)
+
+
+def _seconds_after_last_task(service: Service) -> float:
+    """Return the seconds from an update's last running task until Swarm calls it completed."""
+    # Swarm waits for `delay` after the last task too. Then it watches the tasks for `monitor`,
+    # which it lengthens to outlast the delay.
+    if service.delay >= service.monitor:
+        return 2 * service.delay + 1
+    return service.delay + service.monitor
 
 
 # --- simulating a plan ----------------------------------------------------------------------------
