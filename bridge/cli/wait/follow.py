@@ -10,6 +10,7 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.report.vault_status.advice import KEEP_FORMER_VALUE
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 
@@ -133,11 +134,16 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         yield _success_line(subject, goal, verdicts, waited)
         yield from _advice_lines(verdicts)
     else:
-        yield _failure_line(subject, verdicts)
+        outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
+        keep_former = all(verdict.keep_former for verdict in verdicts.values())
+        warning = f" {KEEP_FORMER_VALUE}." if keep_former else ""
+        yield f"{subject} {outcome}.{warning}"
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
         yield from (f"  {_verdict_line(key, verdict)}" for key, verdict in unfinished.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
-        lines = list(_advice_lines(unfinished))
+        lines = list(
+            _advice_lines(unfinished, already_said=KEEP_FORMER_VALUE if keep_former else "")
+        )
         yield from lines or [f"To do: {_fallback_advice(unfinished)}"]
 
 
@@ -148,11 +154,11 @@ def _fallback_advice(unfinished: Verdicts) -> str:
     return "tell the swarm's operators, who find the next steps in `vault-bridge status`"
 
 
-def _advice_lines(verdicts: Verdicts) -> Iterator[str]:
+def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str]:
     advice = (verdict.steps or (verdict.to_do,) for verdict in verdicts.values() if verdict.to_do)
     for first, *others in dict.fromkeys(advice):
         yield f"To do: {encode.line(first)}"
-        yield from (f"  {encode.line(step)}" for step in others)
+        yield from (f"  {encode.line(step)}" for step in others if step != already_said)
 
 
 def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
@@ -166,13 +172,6 @@ def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: floa
     if docker_names := sorted({v.docker_name for v in verdicts.values() if v.docker_name}):
         note = f" They have it as {_join_with_and(docker_names)}.{note}"
     return f"{subject} has reached all tasks.{note}"
-
-
-def _failure_line(subject: str, verdicts: Verdicts) -> str:
-    outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
-    if all(verdict.keep_former for verdict in verdicts.values()):
-        return f"{subject} {outcome}. Do not revoke the former value."
-    return f"{subject} {outcome}."
 
 
 def old_write_warning(goal: WaitGoal, waited: float = 0.0) -> str:
@@ -248,6 +247,9 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
         )
     values = _join_with_and(names)
     if goal.is_request or goal.current is None:
+        if not any(verdict.freed for verdict in verdicts.values()):
+            # Its Docker secret, which had its name, is usually removed with its lease.
+            return "The former credential is no longer needed."
         return f"The former credential, {values}, is no longer needed."
     subject = "values are" if names[1:] else "value is"
     note = f"The former {subject} no longer needed: {values} may be revoked."

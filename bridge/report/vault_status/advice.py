@@ -36,6 +36,8 @@ from bridge.report.next_step import sole_affected_service, with_deadline
 from bridge.report.vault_status.explanation import ASK_OPERATORS
 from bridge.sources.pki.source import PkiRole
 
+KEEP_FORMER_VALUE = "Do not revoke the former value"
+
 _RERUN_PIPELINE = "run the pipeline again"
 _OWNER_NAMES = {
     Owner.VAULT: "Vault's administrators and the swarm's operators",
@@ -163,7 +165,7 @@ class VaultUserAdviser:
         *lines, last = sentences_with_then_or(steps, sentence_of)
         lines.append(with_deadline(last, condition))
         if cause and _must_warn_against_revoking(cause, condition):
-            lines.append("Do not revoke the former value")
+            lines.append(KEEP_FORMER_VALUE)
         needed = [step for step in steps if not step.optional]
         brief = self._short_step_text(needed[0]) if needed else ""
         return Advice(". ".join(lines), brief, tuple(lines))

@@ -82,6 +82,23 @@ def test_a_number_from_before_the_path_was_deleted_is_not_named():
     ]
 
 
+def test_a_former_credential_without_a_known_name_gets_no_description():
+    version = Version(3, created(3))
+    world = only(secret_of(3, labels=BAKED | ROTATED), current=3)
+    verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
+    goal = WaitGoal(str(PATH), version, version, True, is_request=True, age=5.0)
+    (line,) = closing_lines(goal, verdicts)
+    assert line.endswith("The former credential is no longer needed.")
+
+
+def test_a_failure_warns_once_against_revoking():
+    version = Version(2, created(2))
+    verdict = verdict_of(status_of(swarm(BAKED, FAILED, on=1)), version, version)
+    assert "Do not revoke" in verdict.to_do
+    goal = WaitGoal(str(PATH), version, version, True, age=5.0)
+    assert "".join(closing_lines(goal, {("x", "db"): verdict})).count("Do not revoke") == 1
+
+
 def test_a_write_that_is_not_recent_is_said_first():
     _, (first, second) = waited(swarm(RETIRED, BAKED), 2, age=3 * 86400)
     assert "not recent" in first
