@@ -38,8 +38,7 @@ engine() {
 }
 
 postgres() {
-	# The client's package has this folder too, so look for a program of the server.
-	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || missing="$missing postgresql"
+	sh "$(dirname "$0")/postgres_folder.sh" >/dev/null || missing="$missing postgresql"
 }
 
 servers() {

@@ -20,7 +20,7 @@ from tests.support.requirements import postgres_programs
 Row = tuple[Any, ...]
 
 _USER = "postgres"
-"""The system user and the server's superuser: PostgreSQL does not run as root."""
+"""The server's superuser."""
 
 _SETTINGS = {
     "listen_addresses": "127.0.0.1",
@@ -42,7 +42,7 @@ class Postgres:
         sockets: The folder of its Unix socket, for containers.
 
     Args:
-        folder: For its data; created here. The system user ``postgres`` must be able to reach it.
+        folder: For its data; created here. Its system user must be able to reach it.
         programs: The folder with ``initdb`` and ``postgres``; by default the system's newest.
     """
 
@@ -61,7 +61,7 @@ class Postgres:
         self._initialize()
 
     def _initialize(self) -> None:
-        user = pwd.getpwnam(_USER)
+        user = _system_user()
         for path, mode in ((self._data, 0o700), (self.sockets, 0o755)):
             path.mkdir()
             path.chmod(mode)
@@ -92,7 +92,7 @@ class Postgres:
             "unix_socket_directories": str(self.sockets),
         }
         options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
-        # The user postgres may have no access to our working directory.
+        # Its system user may have no access to our working directory.
         command = ["env", f"--chdir={self.folder}", *_as_user("--pdeathsig=QUIT")]
         command += [str(self._programs / "postgres"), "-D", str(self._data), *options]
         self._server = Server(command, self.folder / "log", _environ())
@@ -160,12 +160,20 @@ class Postgres:
         )
 
 
+def _system_user() -> pwd.struct_passwd:
+    """Return the user of the server, which refuses root. Only packages create ``postgres``."""
+    try:
+        return pwd.getpwnam("postgres")
+    except KeyError:
+        return pwd.getpwnam("nobody")
+
+
 def _as_user(*options: str) -> tuple[str, ...]:
-    """Return the prefix that runs a command as the system user ``postgres``.
+    """Return the prefix that runs a command as the server's system user.
 
     Changing the user clears the parent-death signal, so ``options`` may have to set it again.
     """
-    user = pwd.getpwnam(_USER)
+    user = _system_user()
     identity = (f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--init-groups")
     return ("setpriv", *identity, *options, "--")
 

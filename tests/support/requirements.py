@@ -103,9 +103,10 @@ def static_busybox() -> Path:
 
 
 def postgres_programs() -> Path | None:
-    """Return the folder of the newest PostgreSQL's programs, where Debian has them."""
-    folders = [p.parent for p in Path("/usr/lib/postgresql").glob("*/bin/initdb")]
-    return max(folders, key=lambda folder: float(folder.parent.name), default=None)
+    """Return the folder of PostgreSQL's programs: Debian's newest, or else that in the PATH."""
+    probe = ["/bin/sh", Path(__file__).with_name("postgres_folder.sh")]
+    result = subprocess.run(probe, env={"PATH": PATH}, capture_output=True, text=True, check=False)
+    return None if result.returncode else Path(result.stdout.strip())
 
 
 def vault_binary() -> Path:
