@@ -20,7 +20,8 @@ services:
     deploy:
       <<: *deploy
       replicas: 2   # surviving a wrong value takes two replicas and a delay between their updates
-      update_config: {order: start-first, delay: 10s, failure_action: rollback, monitor: 1s}
+      # The manual advises `delay: 10s`. These tasks fail at once, and a shorter delay keeps the demo short.
+      update_config: {order: start-first, delay: 2s, failure_action: rollback, monitor: 1s}
   worker:
     <<: *service
     deploy: {<<: *deploy, replicas: 1}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import sys
 
 from bridge.errors import Exit
 from demo.narrator import ROTATION_TIMEOUT, Narrator
@@ -26,7 +27,8 @@ class _Database:
         self.server = server = scene.start_database()
         options = ["--kind=postgresql", f"--database={self.name}", "--user=postgres"]
         options += [f"--address={server.host}:{server.port}", "--tls=disable"]
-        command = scene.command("database", "setup", *options)
+        # There is no configuration yet, and this command needs none.
+        command = [sys.executable, "-m", "bridge", "database", "setup", *options]
         script = subprocess.check_output(command, cwd=ROOT, text=True)
         result = subprocess.run(
             ["sh"], input=script, env=scene.environ(), capture_output=True, text=True, check=False
@@ -92,6 +94,7 @@ class DualValidity:
         eventually(lambda: max(self._login_times(former)) > min(self._login_times(new)))
         narrator.step(f"PostgreSQL accepts both users: {former} and {new}", "green")
 
+        narrator.waiting("until no task needs the former user")
         eventually(lambda: database.users() == {new}, ROTATION_TIMEOUT)
         narrator.step(f"PostgreSQL has dropped {former}", "green")
         load.wait_for(load.totals().ok + 10)

@@ -36,6 +36,10 @@ class Narrator:
             markup = f"[{style}]{escape(text)}[/]" if style else escape(text)
             self._console.print(f"  [dim]+{seconds:4.1f} s[/]  {markup}", soft_wrap=True)
 
+    def waiting(self, purpose: str) -> None:
+        """Say what the demo waits for, such as "until the tasks are replaced"."""
+        self.step(f"waiting {purpose} ...", "dim")
+
     def run(self, *command: str) -> int:
         """Run a command, print it with its output, and return its exit code."""
         more = {"COLUMNS": str(self._console.width), "BRIDGE_CONFIG": str(self._scene.config)}

@@ -129,7 +129,7 @@ class Scene:
 
     def set_up(self) -> None:
         """Start everything but the bridge and a database."""
-        with self._step("Vault's API (OpenBao, or $BRIDGE_TEST_VAULT)"):
+        with self._step("a private Vault server (OpenBao, or $BRIDGE_TEST_VAULT)"):
             if self._shared:
                 self._vault = self._shared[1]
             else:
@@ -295,6 +295,7 @@ class Scene:
             },
             "instance": self.stack,
             "docker": {"host": self.engine.host},
+            # These timings keep the demo short. The default bake is 30 s.
             "poll": {"interval": "1s"},
             "rollout": {"bake": "2s"},
             "retain": {"versions": 2, "min_age": "0s"},

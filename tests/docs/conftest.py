@@ -28,8 +28,8 @@ _CHECKS = {
 The demo's services check every second, which would take most of a page test's time.
 """
 
-_NO_DELAY = {" delay: 10s,": ""}
-"""A replacement that saves 20 s in each update."""
+_NO_DELAY = {" delay: 2s,": ""}
+"""A replacement that saves 6 s in each update."""
 
 
 def _running(scene: Scene) -> Iterator[Scene]:
