@@ -24,6 +24,7 @@ PARTS = {
     "guard": "a rotation behind the guard",
     "guard_reads": "the guard's own reads",
     "turns": "many services, at once and in turn",
+    "advised": "ten services with the README's settings, against the same by hand",
     "zero_downtime": "failed requests during a rotation",
     "dual_validity": "failed logins during a rotation",
     "deploys": "task starts in a stack with an alias",
