@@ -30,6 +30,7 @@ PREVIOUS = "44af99ef"
 _SECRETS = """\
   slow_key: {kv: {mount: secret, path: slow/key, field: key}, alias: true}
   down_key: {kv: {mount: secret, path: down/key, field: key}}
+  queue_key: {kv: {mount: secret, path: queue/key, field: key}, alias: true}
   shop_db:
     database: {mount: database, role: shop}
     format: json
@@ -57,10 +58,37 @@ docker service create --name slow --secret slow_key --no-resolve-image --endpoin
   --stop-signal KILL {IMAGE} sleep 1d
 """
 
+_CREATE = "docker service create --no-resolve-image --endpoint-mode dnsrr --stop-signal KILL"
+
 _BY_HAND = f"""\
+printf older | docker secret create mail_key_v6 -
 printf first | docker secret create mail_key_v7 -
-docker service create --name mail --secret source=mail_key_v7,target=mail_key --no-resolve-image \\
-  --endpoint-mode dnsrr --stop-signal KILL {IMAGE} sleep 1d
+{_CREATE} --name mail --secret source=mail_key_v7,target=mail_key {IMAGE} sleep 1d
+{_CREATE} --name forgotten --secret source=mail_key_v6,target=mail_key {IMAGE} sleep 1d
+for file in cert key; do printf first | docker secret create tls_${{file}}_v4 -; done
+{_CREATE} --name web --secret tls_cert_v4 --secret tls_key_v4 {IMAGE} sleep 1d
+vault kv put secret/web/tls cert=first key=first
+"""
+
+_ADOPTED = """\
+  mail_key: {kv: {mount: secret, path: mail/key, field: key}}
+  tls:
+    kv: {mount: secret, path: web/tls}
+    files: {cert: {field: cert}, key: {field: key}}
+    alias: true
+"""
+
+_QUEUE = f"{_CREATE} --detach --name queue --secret queue_key {IMAGE} sleep 10\n"
+"""A worker of which the configuration says nothing."""
+
+_UPDATE_FORGOTTEN = """\
+docker service update --no-resolve-image --secret-rm mail_key_v6 \\
+  --secret-add source=mail_key_v7,target=mail_key forgotten
+"""
+
+_UPDATE_WEB = """\
+docker service update --no-resolve-image --secret-rm tls_cert_v4 --secret-rm tls_key_v4 \\
+  --secret-add tls_cert --secret-add tls_key web
 """
 
 _DOWN = f"""\
@@ -85,7 +113,7 @@ docker service update --no-resolve-image --health-cmd true --health-interval 10s
 
 
 def _image_in(commands: str) -> str:
-    (image,) = set(re.findall(r"vault-swarm-bridge:\S+", commands))
+    (image,) = set(re.findall(r"vault-swarm-bridge:[\d.]+", commands))
     return image
 
 
@@ -93,39 +121,90 @@ def _install_previous_release(site: Site) -> None:
     """Follow that release's README, and set up a database with its script."""
     release = site.folder / "release"
     release.mkdir()
-    archive = subprocess.check_output(["git", "archive", PREVIOUS, "bridge", "README.md"], cwd=ROOT)
+    parts = ("bridge", "image", "README.md")
+    archive = subprocess.check_output(["git", "archive", PREVIOUS, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=release, check=True)
-    example, installation, *_ = blocks(sections(str(release / "README.md"))["Deploy"])
-    import_bridge(site.swarm, _image_in(installation), release / "bridge")
+    readme = sections(str(release / "README.md"))["Deploy"]
+    example, installation, *_ = blocks(readme)
+    import_bridge(site.swarm, _image_in(readme), release / "bridge")
 
-    site.sh(instead(example, {"make image\n": ""}))
+    site.sh(example)
     site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
     init, _, deploy = installation.strip().rpartition("\n")
+    install = f"sh {release}/image/install.sh {_image_in(readme)}"
+    init = instead(init, {"make install": install})
     site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
     site.hurry()
 
     site.sh(_DATABASE)
-    site.sh("for name in slow mail down; do vault kv put secret/$name/key key=first; done")
+    site.sh("for name in slow mail down queue; do vault kv put secret/$name/key key=first; done")
     site.sh("""echo 'http: {listen: "127.0.0.1:9180"}' >> /etc/vault-bridge/bridge.yaml""")
     site.manager.edit("bridge.yaml", "  db_password:\n", f"{_SECRETS}  db_password:\n")
     site.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
     site.sh(f"vault-bridge policy --commands | sh\n{deploy} --force")  # the worker comes later
-    eventually(lambda: {"shop_db", "slow_key", "down_key_v1"} <= site.swarm.secret_names())
+    eventually(
+        lambda: {"shop_db", "slow_key", "queue_key", "down_key_v1"} <= site.swarm.secret_names()
+    )
 
 
-def _adopt_a_secret(site: Site) -> None:
+def _move_in(site: Site) -> None:
+    """Adopt a key of which one service has an older value, and renew a hand-made certificate."""
     site.sh(_BY_HAND)
-    entry = "  mail_key: {kv: {mount: secret, path: mail/key, field: key}}\n"
-    site.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}  db_password:\n")
-    site.sh("vault-bridge policy --commands | sh; vault-bridge adopt mail_key; vault-bridge deploy")
-    eventually(lambda: "vault-bridge.adopted" in site.swarm.secret("mail_key_v7")["Spec"]["Labels"])
+    site.manager.edit("bridge.yaml", "  db_password:\n", f"{_ADOPTED}  db_password:\n")
+    site.sh("vault-bridge policy --commands | sh; vault-bridge adopt; vault-bridge deploy")
+    eventually(lambda: _has_label(site, "mail_key_v7", "adopted"))
+    eventually(lambda: "tls_cert" in site.swarm.secret_names())
+    site.sh("vault kv put secret/web/tls cert=second key=second")
+    eventually(lambda: "tls_cert_v2" in site.swarm.secret_names())
+
+
+def _leave_a_version_unconfirmed(site: Site) -> None:
+    states = "docker service ps --format '{{.CurrentState}}' queue"
+    eventually(lambda: site.sh(states).count("Complete") >= 2)
+    site.sh("vault kv put secret/queue/key key=second")
+    eventually(lambda: "queue_key_v2" in site.swarm.secret_names())
+    eventually(lambda: _is_good(site, "queue_key_v2"))
+    assert _reason(site, "queue_key") == "KindUnknown"
 
 
 def _set_a_version_aside(site: Site) -> None:
-    site.sh(_PICKY)
     site.sh("vault kv put secret/shop/db password=bad; vault-bridge wait secret/shop/db", 5)
     site.sh("vault-bridge sync", 5)
     eventually(lambda: site.swarm.read("picky", "db_password") == ["first"])
+
+
+def _assert_that_nothing_new_is_confirmed(site: Site) -> None:
+    assert _reason(site, "queue_key") == "KindUnknown"
+    assert _reason(site, "tls") == "HandMadeInUse"
+    for path in ("queue/key", "web/tls"):
+        assert "may be revoked" not in site.sh(f"vault-bridge wait secret/{path} --until unused", 3)
+    for version in ("queue_key_v1", "tls_cert_v1", "mail_key_v6"):
+        assert not _has_label(site, version, "unused")
+
+
+def _finish_moving_in(site: Site) -> None:
+    """Update the two services by hand; the bridge must send neither of them back."""
+    site.sh(_UPDATE_FORGOTTEN + _UPDATE_WEB)
+    task = _task_of(site, "forgotten")
+    site.sh("vault-bridge sync mail_key tls; vault-bridge wait secret/web/tls")
+    assert _task_of(site, "forgotten") == task
+    assert site.swarm.references("forgotten") == {"mail_key": "mail_key_v7"}
+    assert site.swarm.read("web", "tls_cert") == ["second"]
+
+
+def _rotate_kv_values(site: Site) -> None:
+    site.sh("docker service rm down; vault kv put secret/down/key key=third")
+    site.sh("vault kv put secret/mail/key key=second; vault-bridge wait secret/mail/key")
+    assert site.swarm.read("mail", "mail_key") == ["second"]
+    assert site.swarm.read("forgotten", "mail_key") == ["second"]
+    site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
+
+
+def _declare_the_worker(site: Site) -> None:
+    declared = "\nrollout:\n  services: {queue: {kind: worker}}\n"
+    site.manager.edit("bridge.yaml", "\nrollout:\n", declared)
+    site.sh("vault-bridge deploy")
+    eventually(lambda: _has_label(site, "queue_key_v1", "unused"))
 
 
 def _begin_an_outage(site: Site) -> None:
@@ -150,7 +229,11 @@ def _begin_a_bake(site: Site) -> None:
 
 
 def _is_good(site: Site, version: str) -> bool:
-    return "vault-bridge.good" in site.swarm.secret(version)["Spec"]["Labels"]
+    return _has_label(site, version, "good")
+
+
+def _has_label(site: Site, version: str, label: str) -> bool:
+    return f"vault-bridge.{label}" in site.swarm.secret(version)["Spec"]["Labels"]
 
 
 def _reason(site: Site, name: str) -> str:
@@ -165,9 +248,9 @@ def _task_of(site: Site, service: str) -> str:
 
 
 def _untouched(site: Site) -> list[object]:
-    """Return the tasks of two healthy servers, and the specs of the services whose tasks end."""
-    tasks = [_task_of(site, name) for name in ("slow", "mail")]
-    ending = ("shop_migrate", "shop_worker", "shop_queue")
+    """Return the tasks of the healthy servers, and the specs of the services whose tasks end."""
+    tasks = [_task_of(site, name) for name in ("slow", "mail", "forgotten", "web")]
+    ending = ("shop_migrate", "shop_worker", "queue")
     return [*tasks, *(site.swarm.service(name)["Spec"]["TaskTemplate"] for name in ending)]
 
 
@@ -176,10 +259,7 @@ def _users(site: Site) -> set[tuple[str]]:
 
 
 class Shop:
-    """A stack that names the alias, with a migration, two workers, and two tasks that log in.
-
-    The configuration declares ``worker``, and says nothing of ``queue``.
-    """
+    """A stack that names the alias, with a migration, a worker, and two tasks that log in."""
 
     def __init__(self, site: Site, load: LoginLoad) -> None:
         self.site = site
@@ -205,7 +285,6 @@ class Shop:
         for name, command, restart in (
             ("migrate", "true", "none"),
             ("worker", "sleep 10", "any"),
-            ("queue", "sleep 10", "any"),
         ):
             services[name] = {
                 "image": IMAGE,
@@ -227,9 +306,6 @@ class Shop:
 
     def rotate(self) -> None:
         (former,) = _users(self.site)
-        # Only its exits show that an undeclared service is a worker.
-        states = "docker service ps --format '{{.CurrentState}}' shop_queue"
-        eventually(lambda: self.site.sh(states).count("Complete") >= 2)
         self.site.sh("vault-bridge rotate shop_db --wait=ended")
         eventually(lambda: former not in _users(self.site))
         self.deploy()
@@ -261,12 +337,14 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
         _install_previous_release(site)
-        site.sh(_SLOW + _DOWN)
+        site.sh(_SLOW + _DOWN + _PICKY)
         load = LoginLoad(lab, clean, SimpleNamespace(name="shop"), "shop", secret="", create=False)
         shop = Shop(site, load)
         shop.deploy()
-        _adopt_a_secret(site)
         shop.rotate()
+        site.sh(_QUEUE)
+        _move_in(site)
+        _leave_a_version_unconfirmed(site)
         _set_a_version_aside(site)
         picky = _task_of(site, "picky")
         tasks, users = shop.tasks(), _users(site)
@@ -288,13 +366,16 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         assert "v1 may be revoked" in site.sh("vault-bridge wait secret/slow/key --until unused")
         site.sh("vault-bridge sync", 5)
         assert _reason(site, "db_password") == "RollFailed"
+        _assert_that_nothing_new_is_confirmed(site)
         assert (_task_of(site, "picky"), _untouched(site)) == (picky, untouched)
         eventually(lambda: _paging(site) == {"down", "picky"})
 
-        site.sh("docker service rm down; vault kv put secret/down/key key=third")
-        site.sh("vault kv put secret/mail/key key=second; vault-bridge wait secret/mail/key")
-        assert site.swarm.read("mail", "mail_key") == ["second"]
-        site.sh("vault kv put secret/shop/db password=third; vault-bridge wait secret/shop/db")
+        _finish_moving_in(site)
+        _rotate_kv_values(site)
+
+        # So far nothing needed an edit. Only its `kind` lets the worker confirm a version.
+        assert site.sh("cat /etc/vault-bridge/bridge.yaml") == configuration
+        _declare_the_worker(site)
 
         # The new release takes the credential over as it is.
         site.sh("vault-bridge check; vault-bridge sync; vault-bridge status")
@@ -303,7 +384,6 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
         shop.rotate()
         print(load.totals())
-        assert site.sh("cat /etc/vault-bridge/bridge.yaml") == configuration
         assert len(load.users_seen()) == 3
         assert load.refusals() == load.others() == []
         assert site.refusals() == []
