@@ -43,10 +43,11 @@ from bridge.model.versions.labels import UNCONFIRMED
 def services_blocking_confirmation(
     version: SecretVersion, rollouts: Sequence[ServiceRollout]
 ) -> frozenset[str]:
-    """Return the names of the services that keep the version from being confirmed.
+    """Return the names of the services that have yet to show that they work on the version.
 
-    They are stored in the version's ``unconfirmed`` label. A service that was removed from the
-    swarm stays in that label.
+    These are services whose tasks have only exited with 0, so that each may be a worker or a
+    failing server. The names are stored in the version's ``unconfirmed`` label. A name stays there
+    even if its service is removed from the swarm.
     """
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
@@ -93,8 +94,11 @@ def _time_when_service_kind_is_known(rollout: ServiceRollout, version: SecretVer
 def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when a service of known kind will have shown that it works on the version.
 
-    Return 0 if it already has, and infinity if no task is on course to do so. It is not enough that
-    an operator declares the service a server: its exits with 0 then count as failures.
+    Return 0 if it already has, and infinity if none of its present tasks can be expected to show
+    it.
+
+    Setting ``kind: server`` does not confirm the version by itself. The service's exits with 0 then
+    count as failures, so a task must still stay up.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
     if not _has_version_with_no_change_pending(rollout, version):
@@ -117,8 +121,8 @@ def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float
 def _has_version_with_no_change_pending(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has finished its rollout to a version, and is not about to leave it.
 
-    An operator may declare the service's `kind` and write a corrected value at the same time. The
-    wrong value, which is about to be replaced, must not be confirmed then.
+    Only such a version may be confirmed. Say that v2 has a typo, and an operator sets the service's
+    `kind` and writes a corrected v3 at the same time. Knowing the kind must not confirm v2.
     """
     service, binding = rollout.service, rollout.bindings[version.secret]
     if service.torn or binding.swap or binding.target.create:
@@ -127,7 +131,7 @@ def _has_version_with_no_change_pending(rollout: ServiceRollout, version: Secret
 
 
 def _oldest_running_task_started_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return the start of the oldest task that runs a version; infinity without one."""
+    """Return when the oldest task that runs the version started; infinity if no task runs it."""
     running = (task for task in rollout.observed.tasks if task.running and not task.lost)
     return min((task.seen for task in running if version.id in task.secret_ids), default=inf)
 
@@ -144,8 +148,8 @@ def plan_unconfirmed_labels_and_holds(
     holds only inform, and delay no update.
 
     Args:
-        written: Ids of the versions that are marked good in this cycle. That write includes their
-            ``unconfirmed`` label, so they are skipped here.
+        written: Ids of the versions that are marked good in this cycle. Their ``unconfirmed`` label
+            is written together with ``good``, so it is not written here.
     """
     if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.all_versions):
         return EMPTY_DECISION
@@ -175,7 +179,7 @@ def plan_unconfirmed_labels_and_holds(
 def _explain_why_version_is_unconfirmed(
     rollout: ServiceRollout, version: SecretVersion
 ) -> tuple[float, str, Steps] | None:
-    """Return how long and why the service keeps the version from being confirmed.
+    """Explain why the service has not yet confirmed the version, and for how long that may last.
 
     The result is the expected end of the wait (infinity if unknown), a message, and advice. Return
     None if the service does not delay the confirmation.
@@ -217,7 +221,8 @@ def _holds_for_removed_services(
 ) -> Iterator[Hold]:
     """Yield a hold for each service that was removed before it had confirmed the version.
 
-    A service that lost the secret counts too. Both stay in the version's ``unconfirmed`` label.
+    The same applies to a service that still exists, but no longer has the secret. In both cases the
+    service's name stays in the version's ``unconfirmed`` label.
     """
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]

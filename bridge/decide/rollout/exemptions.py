@@ -67,8 +67,9 @@ def _is_repair(binding: Binding) -> bool:
 def _is_repair_or_restores_lost_file(binding: Binding) -> bool:
     """Return whether the change is a repair, or gives the service a file that it has lost.
 
-    Without a good version, even an unproven version is better than no file. A service on a retired
-    version gets no unproven version this way, because the retired value may still work.
+    A missing file is restored even from an unproven version, because that is better than no file.
+    This does not extend to a service that has the file from a retired version, since the retired
+    value may still work.
     """
     return binding.is_repair or binding.has_lost_file
 
@@ -76,8 +77,9 @@ def _is_repair_or_restores_lost_file(binding: Binding) -> bool:
 def _is_first_or_requested_credential(binding: Binding) -> bool:
     """Return whether the wanted credential is a first attempt, or one that an operator requested.
 
-    Otherwise the bridge issued it by itself, after an earlier credential had failed. It may well
-    fail too, and would make another secret's rollout fail with it.
+    The remaining case is a credential that the bridge issued by itself because the one before it
+    failed. That credential may well fail too, so it must not interrupt the bake of another secret's
+    rollout, which would fail with it.
     """
     wanted = binding.wanted
     is_retry = wanted and wanted.leased and wanted.leased.tries > 1
@@ -173,7 +175,7 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
 
 
 def is_exempt_from(gate: Gate, binding: Binding) -> bool:
-    """Return whether a change goes ahead although a gate is closed."""
+    """Return whether a change is urgent enough to go ahead although ``gate`` would hold it."""
     row = EXEMPTIONS[gate]
     return any(need in row and row[need](binding) for need in _urgencies_of(binding))
 

@@ -31,8 +31,8 @@ LOST_WRITE_WINDOW = 20.0
 def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
     """Return the updates to send now, and hold the other services until their turn.
 
-    Each update is a chain of actions, which writes the rollout records and then updates the
-    service.
+    Each update is a ``Chain``: a sequence of actions that first writes the rollout records, and
+    then updates the service.
     """
     in_flight = _service_ids_in_flight(rollouts, context)
     repairs = _service_ids_under_repair(in_flight, rollouts)
@@ -69,7 +69,8 @@ def _services_to_update_before_bridge(
 ) -> list[str]:
     """Return the names of the services that must be updated before the bridge's own service.
 
-    A service is left out if its update is being retried with backoff.
+    ``own`` is the bridge's service, and ``earlier`` the services that are due before it. The bridge
+    does not wait for a service whose update request has failed, and is being retried with backoff.
     """
     refused = set(map(service_id_in_backoff_key, context.memory.backoffs))
     return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
@@ -83,10 +84,11 @@ def _service_ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout])
 
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
-    """Return whether the service's next update is queued as a repair.
+    """Return whether the service's next update is a repair, which waits only for other repairs.
 
-    That is so if its tasks fail in every slot, or if the update rolls back, mends a broken spec,
-    may end an outage, or replaces an invalid or leaked credential.
+    Any update is a repair if the service's tasks fail in every slot. So is an update that rolls
+    back, mends a broken spec, retries a version that may end an outage, or replaces an invalid or
+    leaked credential.
     """
     if rollout.history.fails_in_every_slot(rollout.context.now):
         return True
@@ -99,7 +101,7 @@ def _needs_repair(rollout: ServiceRollout) -> bool:
 
 
 def _is_under_repair(rollout: ServiceRollout) -> bool:
-    """Return whether an update in flight is a repair, or is about to be rolled back."""
+    """Return whether the service's running update is a repair, or is about to be rolled back."""
     previous_ids = rollout.service.previous or ()
     for change in rollout.status.changes:
         target = rollout.bindings[change.secret].target
@@ -114,10 +116,10 @@ def _is_under_repair(rollout: ServiceRollout) -> bool:
 
 
 def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
-    """Return whether an update in flight replaces a leaked credential.
+    """Return whether the service's running update replaces a leaked credential.
 
-    Unlike a repair, this update began on healthy tasks. So it still counts towards
-    ``max_in_flight`` if the service goes down.
+    Such an update is queued with the repairs, but it began on healthy tasks. So, unlike a repair,
+    it still counts towards ``max_in_flight`` if the service goes down.
     """
     for change in rollout.status.changes:
         for version in rollout.bindings[change.secret].target.all_versions:
@@ -129,8 +131,8 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
 def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Return how many services may be updated at the same time.
 
-    If ``max_in_flight`` is a percentage, also set ``counts_towards_limits`` on the services of
-    which that percentage is taken.
+    ``max_in_flight`` may be a percentage of the services that a rollout concerns. In that case,
+    also set ``counts_towards_limits`` on those services.
     """
     concerned = (
         list(filter(_counts_towards_max_in_flight_percentage, rollouts))
@@ -162,9 +164,9 @@ def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context)
 
 
 def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
-    """Return whether a percentage in ``max_in_flight`` is taken of this service, among others.
+    """Return whether the service is part of the total if ``max_in_flight`` is a percentage.
 
-    That is so if the service needs an update, or if its version is still being rolled out.
+    It is if it needs an update, or if its version is still being rolled out and is not yet good.
     """
     for binding in rollout.bindings.values():
         if binding.swap:
@@ -184,10 +186,12 @@ def _bridge_service_and_those_due_before_it(
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
     """Return the bridge's own Swarm service, and the services to update before it.
 
-    Those are the services that get a version no newer than the one that the bridge gets. They come
-    first because the restarted bridge may not become leader at once. The list also includes the
-    bridge's service. Return None and an empty list if that service has no change ready, or is to be
-    rolled back.
+    The update restarts the bridge, which may not become leader again at once. So other services go
+    first if their new version is as old as the one that the bridge gets, or older. The list also
+    includes the bridge's own service.
+
+    Return None and an empty list if the bridge's service has no change ready, or is to be rolled
+    back.
     """
     own = next((r for r in rollouts if r.ready and is_bridge_service(r.service, context)), None)
     if own is None or own.rolls_back:
@@ -197,9 +201,9 @@ def _bridge_service_and_those_due_before_it(
 
 
 def _gets_version_no_newer_than(rollout: ServiceRollout, at: float) -> bool:
-    """Return whether the service is getting a version that was created no later than ``at``.
+    """Return whether the service gets a version that was created at or before the time ``at``.
 
-    A version that the service is ready to get counts too.
+    Both the running update and the changes that are ready for the next one count.
     """
     versions = [change.version for change in rollout.status.changes if rollout.status.in_flight]
     versions += [binding.wanted for binding in rollout.ready if binding.wanted]
@@ -209,8 +213,9 @@ def _gets_version_no_newer_than(rollout: ServiceRollout, at: float) -> bool:
 def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tuple[int, ...]:
     """Return the sort key that decides which service is updated first.
 
-    Rollbacks come first, then other repairs, the rollouts in ``first``, earlier waves, and services
-    that lack tasks: the update may cure those.
+    Rollbacks come first, and then other repairs. Next come the services in ``first``, which are due
+    before the bridge's own service, and then earlier waves. Within a wave, a service that lacks
+    tasks goes first, because the update may fix it.
     """
     orders = (waves_for(b.target.secret, rollout.context.desired) for b in rollout.ready)
     wave = min(wave_of(rollout.service.name, waves) for waves in orders)
@@ -238,11 +243,11 @@ def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str],
 
 
 def _has_no_working_task(rollout: ServiceRollout) -> bool:
-    """Return whether the service is down, even if its tasks have only exited with 0.
+    """Return whether the service is down, counting a server whose tasks have exited with 0.
 
-    The answer only affects the order of updates, and neither confirms nor blames a version. So it
-    is enough that no task runs, one has exited with 0, and `status` reports the service as
-    unhealthy. A worker between two runs is not down.
+    Exits with 0 count if no task runs, and `status` reports the service as unhealthy. A worker
+    between two runs is not down. This weak evidence is enough here, because the answer only affects
+    the order of updates, and neither confirms nor blames a version.
     """
     if rollout.history.is_down():
         return True

@@ -48,20 +48,24 @@ class ServiceRollout:
         ready: The changes that no rule has held so far. ``admit_changes`` fills the list; that step
             and all later ones remove changes with ``defer_changes``. ``schedule_updates`` sends the
             rest.
-        counts_towards_limits: Whether the service counts towards ``max_services``, or towards the
-            base of a percentage in ``max_in_flight``. Written by ``admit_changes`` and
+        counts_towards_limits: Whether the service counts towards ``max_services``, or is part of
+            the total if ``max_in_flight`` is a percentage. Written by ``admit_changes`` and
             ``schedule_updates``.
         queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
             if it is not one of them. Written by ``schedule_updates``.
-        wake_updater: The write that restarts a hung updater. Written by ``assess_service``.
+        wake_updater: The action that gets a hung or wrongly paused Swarm update going again, by
+            changing a label of the service. Written by ``assess_service``.
         notes: The labels to write, except those that precede the update. Added mostly by
             ``judging.records``, within ``assess_service``.
-        holds: Added by every step, mostly through ``hold_rollout`` and ``defer_changes``.
-        notices: Added by ``assess_service`` for file fields and templates, and by ``admit_changes``
-            and ``hold_later_waves`` through ``add_notice_if_expiry_overrides_hold``.
+        holds: The changes that wait, with their reasons. Added by every step, mostly through
+            ``hold_rollout`` and ``defer_changes``.
+        notices: Warnings that hold nothing up. Added by ``assess_service`` for file fields and
+            templates, and by ``admit_changes`` and ``hold_later_waves`` through
+            ``add_notice_if_expiry_overrides_hold``.
         wake: The times at which the decision may change without an event. Added by any step.
-        findings: By the secret's name. Every step adds its own, and none changes another's.
-        conditions: A view of each secret's top-ranked finding, for programs.
+        findings: The findings about each secret, by its name. Every step may add findings, but none
+            changes those of another step.
+        conditions: A view of each secret's top-ranked finding, for external programs.
     """
 
     service: Service
@@ -126,8 +130,8 @@ class ServiceRollout:
         """Return whether at least ``count`` of the tasks have run long enough to count as stable.
 
         That takes ``TaskHistory.seconds_until_task_is_steady`` seconds. A worker's tasks exit
-        sooner, so it is enough that no run has failed in that time and no task is missing. Return
-        False if the service has failed its verification.
+        sooner than that. For a worker it is therefore enough that no run has failed in that time,
+        and no task is missing. Return False if the service's ``verify`` probe has failed.
         """
         history, now = self.history, self.context.now
         if self.observed.refuted:
@@ -162,7 +166,8 @@ class ServiceRollout:
     def is_scaling_up(self) -> bool:
         """Whether missing tasks may just be starting, because the service was scaled recently.
 
-        That lasts for ``rollout.timeout``. It requires a task that is up, and no crash loop.
+        This is true for at most ``rollout.timeout`` after the scaling, and only while at least one
+        task is up and there is no crash loop.
         """
         service, context = self.service, self.context
         is_recent = (
@@ -172,9 +177,10 @@ class ServiceRollout:
 
     @property
     def is_treated_as_job(self) -> bool:
-        """Whether the service is left alone as a job, which an update would run again.
+        """Whether the service is treated as a job, so that the bridge avoids running it again.
 
-        A service that exits with 0 during a rollout may be a failing server, so it does not count.
+        That includes a service that only looks like a finished job. But if its tasks exit with 0
+        during an open rollout, it may be a failing server, and is not treated as a job.
         """
         return self.service.update_would_rerun and (self.service.is_job or not self.status.changes)
 
@@ -182,10 +188,10 @@ class ServiceRollout:
 
     @property
     def verdict_pending(self) -> bool:
-        """Whether this cycle has a verdict or similar result that is not yet stored in a label.
+        """Whether this cycle has a verdict on the service that is not yet stored in a label.
 
-        Any label write counts, except one that records a success. The label takes effect only once
-        the next cycle reads it.
+        A verdict takes effect only once the next cycle reads its label. To be safe, every pending
+        label write counts as a verdict, except one that records a success.
         """
         return any(note.reason != Reason.CONVERGED for note in self.notes)
 
@@ -196,7 +202,7 @@ class ServiceRollout:
 
     @property
     def update_overdue_at(self) -> float:
-        """The time at which the service's latest update has outlasted ``rollout.timeout``."""
+        """The time at which the service's latest update will have taken ``rollout.timeout``."""
         service, context = self.service, self.context
         # ``update_started`` is by the engine's clock, so count from when this process first saw it.
         first_seen = context.memory.first_observed_at(
@@ -264,14 +270,14 @@ class ServiceRollout:
         return all(finding.state == State.SYNCED for finding in self.findings[secret])
 
     def hold_rollout(self, hold: Hold) -> None:
-        """Add and report a hold on the present rollout."""
+        """Add and report a hold that says why the rollout already under way cannot go on."""
         self.holds.append(hold)
         self.add_finding(hold.as_finding(Rank.ROLLOUT_HELD))
 
     hold = hold_rollout  # released name
 
     def hold_change(self, hold: Hold) -> None:
-        """Add and report a hold on the next update."""
+        """Add and report a hold that says why a pending change is not sent yet."""
         self.holds.append(hold)
         if not self._may_be_down_during_hold(hold):
             self.add_finding(hold.as_finding(Rank.CHANGE_HELD))

@@ -58,7 +58,8 @@ class RolloutDecision:
         rollouts: The status of each service, by its name.
         users: The services of each secret, by the secret's name.
         moving: Whether any service is being updated, or is baking.
-        aliases: The aliases of each secret that has any, by the secret's name.
+        aliases: The state of each secret's aliases, by the secret's name; secrets without an alias
+            are left out.
     """
 
     decision: Decision
@@ -152,10 +153,10 @@ def _assess_services_and_admit_changes(
 def _fallbacks_for_held_services(
     rollouts: Sequence[ServiceRollout],
 ) -> dict[ServiceRollout, dict[str, Binding]]:
-    """Return the rollbacks and repairs for the services whose newer version is held.
+    """Return the rollbacks and repairs to make instead of updates to newer versions that are held.
 
-    Without them, those services would stay on a failed version or a broken spec. The result is
-    keyed by service, and then by the secret's name.
+    Otherwise a service would stay on a failed version or a broken spec for as long as the hold
+    lasts. The result is keyed by service, and then by the secret's name.
     """
     stranded: dict[ServiceRollout, dict[str, Binding]] = {}
     for rollout in rollouts:

@@ -53,9 +53,10 @@ from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONF
 def plan_labels_and_pruning(
     versions: VersionDecision, services: RolloutDecision, context: Context
 ) -> Decision:
-    """Plan the label writes and the removal of old versions, also for unconfigured secrets.
+    """Plan the label writes and the removal of old versions for all secrets.
 
-    Those are secrets that are no longer in the configuration.
+    Also handle the operators' requests about secrets that are no longer in the configuration, and
+    drop the labels about services that were removed.
     """
     cleanup = Decision(
         chains=(
@@ -80,10 +81,10 @@ def _plan_labels_and_pruning_of_secret(
 ) -> Decision:
     """Plan the label writes and the removal of old versions for one secret.
 
-    With ``frozen``, no version is removed, or labelled as deleted in Vault.
-
     Args:
         rollouts: The services that use the secret or should get it.
+        frozen: Whether many secrets are missing in Vault at once. No version is then removed, or
+            labelled as deleted in Vault.
     """
     swarm = context.swarm
     hand_made = context.hand_made_secrets_of(target.secret.source)
@@ -120,10 +121,11 @@ def _plan_labels_and_pruning_of_secret(
 
 
 def _mask_secret_values_in_labels(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Mask the parts of secret values that an earlier bridge release stored in labels (I6).
+    """Mask the parts of secret values that an older version of the bridge left in labels.
 
-    Every label write masks the labels that it finds, so this yields a write that sets nothing. Such
-    a write cannot bring back a label that another action of this cycle drops.
+    No label may contain a secret value (I6). Every label write also masks the existing labels, so
+    it is enough to yield an empty write. Unlike a write of the masked text, that cannot bring back
+    a label which another action of this cycle drops.
     """
     for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)
@@ -135,9 +137,9 @@ def _mask_secret_values_in_labels(target: SecretTarget, context: Context) -> Ite
 def _store_or_drop_record_of_refused_value(
     target: SecretTarget, context: Context
 ) -> tuple[Chain, ...]:
-    """Record in the state config that a Vault value was refused, or drop an outdated record.
+    """Note in the state config that the bridge refused to mirror a value, or drop an old note.
 
-    Without the record, a restarted bridge would read the refused value again.
+    Without the note, a restarted bridge would read the refused value from Vault again.
     """
     if context.is_state_config_lost:
         return ()
@@ -192,7 +194,7 @@ def mark_good_if_proved(
 def drop_labels_of_completed_requests(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Drop the labels of an operator's requests once all services have followed them.
+    """Drop the labels that record an operator's request, once it has taken effect on all services.
 
     Until then the labels stay, so that the audit evidence can name the operator.
     """
@@ -223,7 +225,8 @@ def drop_approval_if_obsolete(
 ) -> Iterator[Chain]:
     """Drop the secret's approval from the state config once it no longer applies.
 
-    Without ``swarm``, no service counts as still waiting for the approved version.
+    ``swarm`` shows which services still wait for the approved version. If it is None, assume that
+    none does.
     """
     swarm = swarm or SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
     name, approval = target.secret.name, approvals.get(target.secret.name)

@@ -55,7 +55,7 @@ def admit_changes(
 
 
 def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
-    """Map the id of each version that failed in this cycle to the service that it failed on."""
+    """Map the id of each version that failed in this cycle to the name of the failing service."""
     failing = {}
     for rollout in rollouts:
         for note in rollout.notes:
@@ -84,9 +84,10 @@ def _versions_awaiting_verdict(
 
 
 def _due_changes(rollout: ServiceRollout) -> list[Binding]:
-    """Return the service's bindings that need an update, even if the update is impossible.
+    """Return the changes that the service needs, including those that cannot be made.
 
-    The impossible ones are included so that a gate reports the reason.
+    A change cannot be made if its version is withheld, for example. It is included so that a gate
+    reports the reason.
     """
     due = []
     for name, binding in rollout.bindings.items():
@@ -98,9 +99,11 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
 
 
 def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Return how many services need approval if their number exceeds ``max_services``.
+    """Count the services that are due for a new version whose rollout nobody has approved.
 
-    Also set ``counts_towards_limits`` on each of them.
+    If there are more than ``max_services``, they all wait for approval. Also set
+    ``counts_towards_limits`` on each of them. A job that an update would run again is not counted.
+    Return 0 if ``max_services`` is not set.
     """
     if context.desired.max_services is None:
         return 0
@@ -131,7 +134,7 @@ def _apply_gates_and_rules(case: AdmissionInput) -> None:
 
 
 def _holds_from_gates(case: AdmissionInput) -> Iterator[Hold]:
-    """Check each of the service's pending changes against the gates, and yield its first hold."""
+    """For each pending change of the service, yield the hold of the first gate that stops it."""
     for binding in case.rollout.ready:
         for gate in ADMISSION_GATES:
             if hold := gate(case, binding):

@@ -16,17 +16,21 @@ COMMAND_FIRST_MESSAGE = "an operator's command is carried out first"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AdmissionInput:
-    """One service to admit changes for, with this cycle's findings about the other services.
+    """The input for deciding which changes one service may get in its next update.
+
+    Besides the service itself, it has what this cycle has found out about the other services.
 
     Attributes:
-        latest_block: The version and the label of the service's latest blocked rollout, if any.
+        latest_block: The service's latest rollout whose new tasks could not start, as the version
+            and its ``blocked`` label; None if there is none.
         rollouts_by_id: All services, by id.
         secrets_with_request: Names of the secrets for which this cycle carries out an operator's
             request.
-        newly_failed_on: For each version that was just found to fail, by id, the name of that
-            service.
-        awaiting_verdict_on: For each version whose update has stopped, by id, the name of that
-            service, if an inconsistent read leaves the verdict to the next cycle.
+        newly_failed_on: Maps the id of each version that failed in this cycle to the name of the
+            service on which it failed.
+        awaiting_verdict_on: Maps a version's id to the name of a service whose update to it Swarm
+            has paused or rolled back. That service changed while the bridge was reading it, so the
+            verdict comes in the next cycle.
         unapproved_count: How many services wait for rollouts that count towards ``max_services``.
     """
 
@@ -51,9 +55,10 @@ def exceeds_max_services(case: AdmissionInput, binding: Binding) -> bool:
 
 
 def counts_towards_max_services(binding: Binding, context: Context) -> bool:
-    """Return whether a change counts towards ``max_services``.
+    """Return whether a change counts towards ``max_services``, the limit for unapproved rollouts.
 
-    It does if its version is a candidate that is not approved, and whose rollout has not begun.
+    It counts if it brings a candidate that no operator has approved. Once that version's rollout
+    has begun on any service, it no longer counts, so that no rollout is stopped half-way.
     """
     version = binding.candidate
     if version is None:

@@ -35,11 +35,15 @@ from bridge.model.stored.marks import QuarantineCause
 def coordinate_alias_switch(
     name: str, aliases: AliasState, users: Sequence[ServiceRollout]
 ) -> None:
-    """Move all services off the alias of the secret ``name`` in one cycle, so it can be switched.
+    """Move all services off a secret's alias in one cycle, so that the alias can be switched.
 
-    This applies only once a deploy has sent some service from the new version back to the alias.
-    While the services cannot all leave, such a service may stay on the alias. ``users`` are the
-    services of the secret.
+    An alias cannot be switched while a service's spec names it. This function acts only once a
+    deploy has undone a rollout, by putting some service back on the alias. Until all services are
+    ready to leave the alias together, that service may stay on it.
+
+    Args:
+        name: The secret's name.
+        users: The services that use the secret.
     """
     on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
     back_on_alias = [
@@ -79,7 +83,7 @@ def _services_awaiting_alias_switch(
 
 
 def _blocks_alias_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
-    """Return whether this service delays the alias switch, as its tasks fail or cannot start."""
+    """Return whether the service delays the alias switch because its tasks fail or cannot start."""
     binding = rollout.bindings[name]
     if any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE)
@@ -130,7 +134,8 @@ def _can_switch_alias(name: str, aliases: AliasState, on_alias: Sequence[Service
 def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
     """Exempt the update that takes a service off the alias from ``max_in_flight``.
 
-    Also keep the candidates of other secrets out of that update.
+    Also hold the service's changes to other secrets, so that they do not join that update. A change
+    may still join if it leaves its own alias for a good version, or mends a broken spec.
     """
     rollout.frees_alias = True
     message = f"waits until the alias of {name} is switched"
@@ -144,7 +149,7 @@ def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
 
 
 def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
-    """Return whether a service can stay on the alias until the switch."""
+    """Return whether a service that a deploy put back on the alias can stay until the switch."""
     binding = rollout.bindings[name]
     wanted = binding.wanted
     if (
@@ -177,7 +182,7 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
 
 
 def _time_when_deploys_count_as_over(rollout: ServiceRollout) -> float:
-    """Return the time from which the bridge assumes that no further deploy of the service follows.
+    """Return the time at which the bridge stops expecting another deploy of the service.
 
     That is ``rollout.timeout`` after the service's spec was last written.
     """

@@ -88,7 +88,7 @@ def _hold_if_version_unreadable(_: AdmissionInput, binding: Binding) -> Hold | N
 
 
 def _hold_if_paused(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold during a pause, and while an operator's request is being carried out."""
+    """Hold a change while its secret is paused, or an operator's request for it is carried out."""
     if binding.name in case.secrets_with_request:
         return binding.make_hold(Reason.WISHED, COMMAND_FIRST_MESSAGE, waits=True)
     pause = pause_of(case.context.swarm.pauses, binding.name)
@@ -98,7 +98,10 @@ def _hold_if_paused(case: AdmissionInput, binding: Binding) -> Hold | None:
 
 
 def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
-    """Return whether a change goes ahead during a pause; ``pause`` is None if it is unknown."""
+    """Return whether a change goes ahead although an operator has paused its secret.
+
+    ``pause`` is None if the state config is missing, so that the bridge has to assume a pause.
+    """
     if not is_exempt_from(Gate.PAUSE, binding):
         return False
     if binding.names_removed_secret or binding.current is None:
@@ -128,7 +131,7 @@ def _hold_if_job_would_rerun(case: AdmissionInput, binding: Binding) -> Hold | N
 
 
 def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold until the wanted credential is known to be valid."""
+    """Hold the change to a new credential until that credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
     if hold is None or binding.is_rollback:
         return None  # ``rules.py`` checks a rollback, which may restore several credentials
@@ -144,7 +147,7 @@ def _hold_if_no_node_fits(case: AdmissionInput, binding: Binding) -> Hold | None
 def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold a change until somebody else's update, or Swarm's rollback, has finished.
 
-    Otherwise the result of that update could not be told from the result of the bridge's update.
+    If two updates overlapped, the bridge could not tell which of them had caused a failure.
     """
     service, rollout = binding.service, case.rollout
     if service.update not in UPDATE_IN_PROGRESS:
@@ -179,7 +182,10 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
 
 
 def _is_latest_update_by_bridge(rollout: ServiceRollout) -> bool:
-    """Return whether the service's task template is still that of the bridge's open rollout."""
+    """Return whether the service's latest update is an open rollout of the bridge.
+
+    That is so if nobody has changed the task template since the bridge recorded that rollout.
+    """
     service = rollout.service
     return any(
         change.version.is_rolling_to(service.id) and change.matches_task_template(service)
@@ -213,7 +219,10 @@ def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | 
 def _describe_failure_on_other_service(
     version: SecretVersion, own_id: str, swarm: SwarmView
 ) -> str | None:
-    """Return the name of another service that failed on the version, with the cause; else None."""
+    """Return "<service>: <cause>" if the version has failed on another service; otherwise None.
+
+    ``own_id`` is the id of the service whose own failure is ignored.
+    """
     for service_id, why in version.quarantines(QuarantineCause.FAILURE).items():
         if service_id in ("", own_id):
             continue  # the empty id stands for all services
@@ -237,7 +246,10 @@ def _hold_until_verdict_on_other_service(case: AdmissionInput, binding: Binding)
 
 
 def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold a suspect until the service that failed on it has tried it alone."""
+    """Hold the change to a version that is a suspect in another service's failure.
+
+    The hold lasts until that other service has tried the version alone.
+    """
     version = binding.candidate
     if version is None or binding.alone or is_exempt_from(Gate.SUSPECT_ELSEWHERE, binding):
         return None
@@ -255,7 +267,7 @@ def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold
 
 
 def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Keep a candidate from a healthy service while another service has not come up on it."""
+    """Hold a healthy service's change to a candidate while another service cannot come up on it."""
     version, history = binding.candidate, case.rollout.history
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
         return None
@@ -273,12 +285,14 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
 def _services_that_may_delay_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
-    """Return the services that, by failing to come up, may keep this version from healthy ones.
+    """Return the services that must be up before healthy services get this version.
 
-    Until the version has baked somewhere, return every service that its labels mention; the caller
-    checks their state. After that, return only those that fail both with and without the version.
-    If there is just one, it may have a fault of its own, so it delays the others for
-    ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` at most.
+    While the version has baked nowhere, return every service that its labels mention. The caller
+    checks which of them are down.
+
+    Once it has baked somewhere, return only the services that fail on both this version and their
+    former one. A single such service may be broken for a reason of its own, so it is returned for
+    at most ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` seconds after its update.
     """
     if version.baked_anywhere and not version.quarantined:
         return []  # a healthy rollout need not look at each pair of its services
@@ -321,7 +335,11 @@ def _hold_until_other_service_is_up(
 def _can_try_suspect_alone(
     case: AdmissionInput, rollout: ServiceRollout, suspect: SecretVersion
 ) -> bool:
-    """Return whether a service can be expected to try a suspect alone."""
+    """Return whether the service is likely to get an update that changes only ``suspect``.
+
+    It is not if the service is held, has already had that try, or is unhealthy with nothing under
+    way that could restore it.
+    """
     binding = rollout.bindings.get(suspect.secret)
     if binding is None or binding.hold or rollout.is_treated_as_job or failed_release_of(rollout):
         return False  # it will get no update for this secret
@@ -351,7 +369,10 @@ def _can_roll_back(case: AdmissionInput, rollout: ServiceRollout) -> bool:
 
 
 def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold outside ``rollout.windows``, unless the service would fail without the change."""
+    """Hold a change outside ``rollout.windows``, unless it is urgent or approved for any time.
+
+    A change is urgent if the service would fail without it, as with a rollback.
+    """
     opening = next_window_opening(case.context.rollout.windows, case.context.now)
     if opening is None or is_exempt_from(Gate.WINDOW, binding):
         return None
@@ -364,8 +385,8 @@ def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | Non
 def _hold_retry_after_failed_start(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
 
-    The retry needs a timer, because Swarm sends no event when the cause is over, as when an image
-    registry is reachable again.
+    The retry needs a timer, because Swarm sends no event when the cause is gone, for example when
+    an image registry is reachable again.
     """
     if case.latest_block is None or not is_retry_of_blocked_rollout(binding):
         return None
@@ -469,10 +490,11 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
 
 def _resend_time_for_invalid_credentials(rollout: ServiceRollout) -> float:
-    """Return when the bridge may again try to replace all of the service's invalid credentials.
+    """Return when the update that replaces the service's invalid credentials may be sent again.
 
-    Each reverted replacement has its own backoff. They must share one update, so the longest
-    backoff decides. Return 0 if none applies.
+    Each replacement that was reverted has its own backoff. All replacements must go into one
+    update, or tasks would fail on the credential that was left out. So the longest backoff decides.
+    Return 0 if there is no backoff.
     """
     dead = (binding for binding in rollout.bindings.values() if binding.has_invalid_credential)
     return max(

@@ -39,10 +39,11 @@ def _hold_until_retry_is_due(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold new changes while the service is rolled back, or has yet to prove its latest update.
+    """Hold new changes until the service has finished its rollback, or proved its latest update.
 
-    Swarm can roll back only to the previous spec, so that spec must be one that works. A rollback
-    goes first, and so does a change that replaces a version which may be causing a failure.
+    Swarm can roll back only to the previous spec, so that spec must be one that works. Two kinds of
+    change go ahead of the others: a rollback, and the replacement of a version that may be making
+    the service fail.
     """
     rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
@@ -65,7 +66,10 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
 
 
 def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
-    """Return whether the service is down, and has failed on its rollback target too."""
+    """Return whether the service is down, and has already failed on its rollback target too.
+
+    Sending the rollback by itself would then only fail again.
+    """
     targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
     has_failed = any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
@@ -89,9 +93,9 @@ def _hold_changes_of_other_secrets(
 def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
     """Return whether something other than the open rollout may be why the service fails.
 
-    That is so if the service has a failed release, or if it lacks tasks and was already failing
-    before the rollout. Any of its secrets may then be the cause, or several, so all changes share
-    the next update.
+    That is so if somebody's deploy of a new image or settings has failed. It is also so if the
+    service lacks tasks, and was already failing before the rollout. Any of its secrets may then be
+    the cause, so all pending changes go into the next update together.
     """
     status = rollout.status
     if failed_release_of(rollout):
@@ -112,7 +116,7 @@ def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Bindin
 
 
 def _has_unproven_update(rollout: ServiceRollout) -> bool:
-    """Return whether an open rollout is still in flight, baking, or waiting for its verdict."""
+    """Return whether the service's open rollout is replacing tasks, baking, or being judged."""
     status = rollout.status
     if not status.changes:
         return False
@@ -156,10 +160,10 @@ def _join_docker_secret_names(rollout: ServiceRollout, secrets: set[str]) -> str
 
 
 def _hold_others_for_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the service's other changes if it urgently needs to try a suspect version.
+    """Hold the service's other changes, so that it can try an urgently needed suspect alone.
 
-    A suspect is urgent if the service may never recover without it, as when its present credential
-    has expired.
+    The service needs a suspect urgently if it may never recover without that version, for example
+    because its present credential has expired.
     """
     ready = case.rollout.ready
     if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
@@ -170,21 +174,25 @@ def _hold_others_for_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
 
 
 def _has_stayed_up_after_rollback(rollout: ServiceRollout) -> bool:
-    """Return whether the service has stayed up on a rollback, even if Swarm paused the rollback."""
+    """Return whether all tasks have stayed up since the bridge rolled the service back.
+
+    That counts even if Swarm has paused the update that carries the rollback.
+    """
     if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
         return False  # Swarm may have forgotten the crash for which it has just paused
     return rollout.status.only_rolls_back and rollout.has_stayed_up
 
 
 def _wanted_version_repeats_earlier_value(binding: Binding) -> bool:
+    """Return whether the wanted version has the same value as an earlier version."""
     return binding.wanted is not None and bool(binding.wanted.same)
 
 
 def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
     """Hold suspect versions so that the service tries one at a time, and only while healthy.
 
-    Any other try would not show whether the suspect caused the failure. Changes that are not
-    suspects go first. An urgent suspect is not held.
+    Only then does a failure show that the suspect is the cause. Changes to versions that are not
+    suspects go first. A suspect is not held if the service may never recover without it.
     """
     rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
@@ -215,7 +223,9 @@ def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Bind
 
     That is so if each of them replaces a version that may be bad too. Say that `db_v2` and `tls_v2`
     replace the bad `db_v1` and `tls_v1`. Tried alone, each would fail because of the other secret.
-    A suspect that stays in the spec for lack of a rollback target counts as one of the several.
+
+    There must be at least two suspects. Besides those in ``suspects``, this counts each suspect
+    that is still in the spec because it has no rollback target.
     """
     kept = [
         binding
@@ -238,9 +248,10 @@ def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
 
 
 def _hold_if_rollback_target_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the update while it is unclear whether the credential to roll back to still exists.
+    """Hold a rollback while it is unclear whether Vault has revoked the credential to return to.
 
-    One lookup in Vault suggests that its lease is gone, and a second lookup will decide.
+    One lookup in Vault has suggested that the credential's lease is gone. The service's whole
+    update is held until a second lookup confirms or refutes that.
     """
     ready = case.rollout.ready
     for doubt in _holds_of_possibly_lost_rollback_targets(ready):
@@ -263,9 +274,10 @@ def _holds_of_possibly_lost_rollback_targets(ready: Sequence[Binding]) -> Iterat
 
 
 def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold the service's update briefly if another change is about to become part of it.
+    """Hold the service's update briefly if a further change is about to be ready for it.
 
-    That change may come from a new version, a lost credential, or an operator's request.
+    One update can then carry both. The further change may be a version that is being created, the
+    replacement of a credential that seems revoked, or the result of an operator's request.
     """
     rollout = case.rollout
     if rollout.rolls_back:

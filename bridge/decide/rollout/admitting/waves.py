@@ -40,8 +40,8 @@ class _PendingWave(NamedTuple):
     """The first wave in which some service has yet to bake on a version.
 
     Attributes:
-        waits: Whether the wave will finish without an operator.
-        why: The message for the services of later waves.
+        waits: Whether the wave can be expected to finish without an operator's help.
+        why: The message that tells the services of later waves why they are held.
     """
 
     wave: int
@@ -153,7 +153,8 @@ def _first_pending_wave(
     """Return the first wave in which a service has yet to bake on the version; else None.
 
     Args:
-        refused: Ids of the services whose update keeps failing until somebody acts.
+        refused: Ids of the services whose update request has failed with a lasting error. Their
+            wave cannot finish until somebody acts.
     """
     name = version.secret
     by_wave: dict[int, list[ServiceRollout]] = {}
@@ -181,6 +182,7 @@ def _first_pending_wave(
 
 
 def _is_service_done_trying_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether later waves and jobs can stop waiting for this service to try the version."""
     service = rollout.service
     if service.is_job or is_bridge_service(service, rollout.context):
         return True

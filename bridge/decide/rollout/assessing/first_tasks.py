@@ -43,10 +43,11 @@ service's start.
 def quarantine_on_first_task_failure(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine a candidate on which a service's first tasks fail.
+    """Quarantine a candidate that a service got without a watched rollout, if tasks fail on it.
 
-    This covers a service that got the candidate from a deploy, or while scaled to 0. Nothing is
-    quarantined if the service has no rollback target.
+    The service got the candidate either from a deploy, or while it was scaled to 0. So no rollout
+    has tried the version on its tasks. Nothing is quarantined if the service has no rollback
+    target.
     """
     has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
     for rollout in rollouts:
@@ -85,6 +86,11 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
 
 
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    """Return whether this module should judge a version in the service's spec now.
+
+    The version must be a candidate that is not quarantined for the service. No ordinary rollout may
+    be open, and no invalid credential may explain a crash.
+    """
     service = rollout.service
     if version.is_rollout_complete or version.is_quarantined_for(service.id) or service.torn:
         return False
@@ -153,8 +159,9 @@ def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion
     """Return whether crashes after a scale-up may only mean that a database is still starting.
 
     The service gets a grace period, ``DATABASE_START_GRACE``, after the scale-up. Return True if
-    Swarm still retries, and no task has crashed or been created since that period ended. A new task
-    counts as a crash, because a short task history may have forgotten the task that it replaced.
+    Swarm still retries, and no task has crashed or been created since that period ended. A newly
+    created task is taken as a sign of a crash, because Swarm's task history may be too short to
+    show the crashed task itself.
     """
     if not version.is_rolling_to(rollout.service.id):
         return False  # the version came with a deploy, not before a scale-up
@@ -181,11 +188,12 @@ def _describe_failure_after_scale_up(rollout: ServiceRollout, version: SecretVer
 def quarantine_failed_alias_version(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine a failed candidate for all services if some still use it through the alias.
+    """Quarantine a failed candidate for all services if the alias holds it and is still in use.
 
-    Those services have no reason of their own to leave the version, so the alias could not be
-    switched. Each deploy would then give the version to the failing service again. Nothing is
-    quarantined without an older good version.
+    Say that the alias holds `db_v2`, on which `api` has failed, while `web` runs well on the alias.
+    Nothing would move `web`, so the alias could not be switched back, and each deploy would give
+    `db_v2` to `api` again. The quarantine moves `web` too. Nothing is quarantined if there is no
+    older good version to return to.
     """
     staying = {}
     for rollout in rollouts:

@@ -27,8 +27,9 @@ def version_ready_to_mark_good(
 ) -> SecretVersion | None:
     """Return the secret's newest version if it can be marked good now; otherwise None.
 
-    Every service must have baked on the version without failing since, apart from jobs and services
-    that no node takes. A task must also have run with each of the version's files that is in use.
+    Every service must have baked on the version, and not have failed since. Jobs are exempt, and so
+    are services whose tasks no node can take. In addition, each file of the version that a service
+    uses must have been tried by at least one task.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
@@ -52,10 +53,14 @@ def partly_proved_version(
 ) -> SecretVersion | None:
     """Return the newest version if all servers have baked on it, but it cannot become good yet.
 
-    There are two such cases. In the first, one of the version's files is still untried, because
-    only jobs use it, or services without replicas or without a node. In the second, deploys keep
-    replacing a service's tasks before they prove the version, which goes on until the alias has the
-    version. In all other cases, return None.
+    That happens in two cases. In all others, return None.
+
+    In the first case, no task has tried one of the version's files. Only jobs use that file, or
+    services that have 0 replicas or no node to run on.
+
+    In the second case, deploys keep putting a service back on the alias before its tasks have
+    proved the version. That service can prove the version only after the alias has been switched to
+    it.
     """
     newest = _newest_candidate(target, context)
     if newest is None:
@@ -134,7 +139,8 @@ def _has_job_succeeded_on_version(rollout: ServiceRollout, version: SecretVersio
 def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a service has baked on a version, and has not failed on it since.
 
-    After such a failure, marking the version good would revoke the service's rollback target.
+    A later failure matters because the service may need its former version again. Once the new
+    version is marked good, the former one may be revoked.
     """
     service, context = rollout.service, rollout.context
     binding = rollout.bindings[version.secret]

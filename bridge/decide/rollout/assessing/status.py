@@ -92,7 +92,7 @@ def _changes_with_open_rollout(
 
 
 def _is_baseline_expiring(changes: _Changes, bindings: Mapping[str, Binding]) -> bool:
-    """Return whether a rollback would return to a credential that is expiring or invalid."""
+    """Return whether rolling back ``changes`` would restore an expiring or invalid credential."""
     for change in changes:
         urgent = bindings[change.secret].target.urgent
         if not change.record.baseline_ids.isdisjoint(urgent):
@@ -110,7 +110,7 @@ def _is_updating(rollout: ServiceRollout) -> bool:
 
 
 def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
-    """Return the reason to report for each secret that must be rolled back after a failure."""
+    """Map each secret that is due for a rollback after a failure to the reason to report."""
     reasons = {}
     for binding in bindings.values():
         if not (binding.current and binding.is_rollback and binding.swap):
@@ -195,10 +195,11 @@ def _reopen_rollouts_after_scale_up(rollout: ServiceRollout, deferred: _Changes)
 
 
 def _is_leaving_quarantined_version(rollout: ServiceRollout) -> bool:
-    """Return whether a running update takes the service off a version that failed (I7).
+    """Return whether a running update takes the service off a quarantined version.
 
-    This reads the service's previous spec, because some rollbacks have no rollout record: those to
-    a hand-made secret, or to a version that is quarantined too.
+    Such an update counts towards ``max_in_flight`` (I7). It is recognised by the service's previous
+    spec, because some rollbacks have no rollout record: those to a hand-made secret, or to a
+    version that is quarantined too.
     """
     service = rollout.service
     if not rollout.updating or service.update in ROLLED_BACK or service.previous is None:
@@ -241,10 +242,10 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
 
 
 def _is_update_paused_by_regular_exit(rollout: ServiceRollout) -> bool:
-    """Return whether a rotation is stuck because Swarm paused a deploy at a worker's normal exit.
+    """Return whether a rotation is stuck because Swarm took a worker's normal exit for a failure.
 
-    Until the deploy's update is resumed, no version bakes, and the former version remains a
-    rollback target.
+    Swarm has then paused the update of somebody's deploy. Until that update is resumed, the service
+    cannot bake on its version, and its former version stays in use as a rollback target.
     """
     service, context = rollout.service, rollout.context
     if service.update != UpdateState.PAUSED or not did_normal_worker_exit_stop_update(
@@ -258,9 +259,10 @@ def _is_update_paused_by_regular_exit(rollout: ServiceRollout) -> bool:
 
 
 def _are_missing_tasks_still_starting(rollout: ServiceRollout) -> bool:
-    """Return whether the service lacks tasks only because new ones are starting, and not overdue.
+    """Return whether the service's missing tasks are merely still starting.
 
-    Swarm may report an update as completed before its tasks are up.
+    They must not have failed, and ``rollout.timeout`` must not have passed. The check is needed
+    because Swarm may report an update as completed before its tasks are up.
     """
     if not rollout.lacks_tasks_while_not_updating:
         return False
@@ -284,7 +286,7 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     """Return the status of a service with an open rollout.
 
     Changes that are about to be rolled back are not judged again. The service's other changes are
-    still judged, because the rollback may be paused, and does not excuse their failure.
+    still judged: a pause may hold that rollback, and their failure must not go unnoticed meanwhile.
     """
     status, bindings = rollout.status, rollout.bindings
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
@@ -313,9 +315,10 @@ def _exclude_already_baked_changes(
 ) -> list[SecretChange]:
     """Return ``changes`` without those that had finished their bake before the latest update.
 
-    Such a change is still open because its proof takes longer than the bake. If the service now
-    fails, the latest update is the likelier cause, so that one is rolled back first. The changes
-    left out get a verdict if the service still fails after that.
+    Say that `db_v2` has baked, but its rollout is still open because the health check needs longer
+    to prove it. The service then gets `tls_v5`, and fails. `tls_v5` is the likelier cause, so it is
+    rolled back first, and `db_v2` is left out. `db_v2` gets a verdict only if the service still
+    fails after that rollback.
     """
     settings = rollout.context.rollout
     latest = max(rollout.status.changes, key=lambda change: change.record.index).record
@@ -337,10 +340,13 @@ def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
 
 
 def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
-    """Return whether Swarm is still rolling out a version that is due to be rolled back (I7).
+    """Return whether Swarm is still rolling out a version that is due to be rolled back.
 
-    An operator, or a failure on another service, has rejected the version. Return False if the
-    update has failed on this service too, unless an operator has rolled back all of its versions.
+    The version was rejected by an operator, or has failed on another service. The running update
+    still counts towards ``max_in_flight`` (I7).
+
+    An update that has failed on this service too does not count, so return False for it. That
+    exception does not apply if an operator has rolled back all versions of the update.
     """
     changes = rollout.status.changes
     by_operator = all(change.version.rolled_back for change in changes)
@@ -366,8 +372,8 @@ def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -
 def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether a service without a ``kind`` may be a job that has finished.
 
-    That is so if all its tasks have exited with 0, and the service was not running steadily before
-    the rollout either.
+    That is so if all its tasks have exited with 0, and the service had no steadily running task
+    before the rollout. A server would have had one.
     """
     service = rollout.service
     if service.configured_kind is not None or not service.completed:
@@ -380,7 +386,7 @@ def _may_be_a_finished_job(rollout: ServiceRollout, changes: _Changes) -> bool:
 def _judge_if_failed_or_cannot_start(
     rollout: ServiceRollout, changes: _Changes
 ) -> RolloutStatus | None:
-    """Record that the rollout is blocked or has failed, and return the resulting status.
+    """If the rollout has failed or its tasks cannot start, record that and return the new status.
 
     Return None while the rollout may still succeed.
     """
@@ -451,10 +457,12 @@ def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
 def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the rollout goes on although one of its new tasks has died.
 
-    It goes on if the service got the version at 0 replicas, and these are its first tasks.
+    It goes on if the service got the version at 0 replicas and was just scaled up, since its
+    database may still be starting.
 
-    It also goes on if the service has recovered and baked since, in two cases: all changed versions
-    were already proven, or one is being retried because its earlier failure led to no verdict.
+    Otherwise the service must have recovered and baked since the task died. In addition, either all
+    changed versions must be known to work, or one of them must be on a retry because its earlier
+    failure led to no verdict.
     """
     if any(change.record.untried for change in changes):
         # It was just scaled up, and its database may be starting too. Repeated crashes make the
@@ -473,7 +481,10 @@ def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
 def _record_that_tasks_cannot_start(
     rollout: ServiceRollout, changes: _Changes, hindrance: StartObstacle
 ) -> RolloutStatus:
-    """Hold a rollout whose tasks do not start, and mark its versions as blocked."""
+    """Hold a rollout whose new tasks cannot start, and give its versions the ``blocked`` label.
+
+    Return the service's new status. ``hindrance`` says why the tasks cannot start.
+    """
     service = rollout.service
     rollout.updating = False
     if hindrance.up < service.desired_tasks:
@@ -499,8 +510,8 @@ def _record_that_tasks_cannot_start(
 def _may_be_rollback_after_failed_start(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the change may be a rollback from a version whose tasks could not start.
 
-    That is so if the latest rollout that could not start tasks on this service was of another
-    version, and is not being retried.
+    That is so if the service's latest ``blocked`` label is on another version than the change's,
+    and no retry of that version has begun.
     """
     latest = records.latest_blocked_rollout(rollout)
     if latest is None:
@@ -522,9 +533,10 @@ def _may_rollback_let_tasks_start(
 
 
 def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) -> RolloutStatus:
-    """Report that all tasks run the new versions, and are baking or have baked.
+    """Report that all tasks run the new versions and are baking, and return the service's status.
 
-    Once ``baked_at`` has passed, mark the rollout record of each change as done.
+    ``baked_at`` is when the bake ends. Once it has passed, mark the rollout record of each change
+    as done.
     """
     now, settled_at = rollout.context.now, rollout.observed.settled_at
     for change in changes:
@@ -542,7 +554,7 @@ def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) 
 
 
 def _report_progressing(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:
-    """Report a rollout whose tasks are still being replaced."""
+    """Report a rollout whose tasks are still being replaced, and return the service's status."""
     service, context = rollout.service, rollout.context
     progress, watch = rollout.observed.progress, rollout.observed.watch
     if rollout.wake_updater:

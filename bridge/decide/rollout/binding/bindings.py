@@ -61,20 +61,24 @@ class Binding:
         current: The version in the service's spec; None if it has a hand-made secret, or none.
         wanted: The version that the service should have.
         files: The service's references, and how they differ from the configuration.
-        swap: The references that should move; None if none should, or none can.
-        hold: The reason why the references cannot move, if any.
-        back: The released field behind ``is_rollback`` and ``rollback_reason``; read those.
+        swap: The change to make to the spec's secret references; None if no change is needed or
+            possible.
+        hold: The reason why a needed change is impossible, if any.
+        back: The reason for a rollback; empty if none is due. Read ``is_rollback`` or
+            ``rollback_reason`` instead.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
-        ends: A warning that the engine will stop expanding the file as a template; else empty.
+        ends: A warning that a plain file will replace a templated Docker secret; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
-        damage: What keeps the spec from working; None if nothing is known to.
+        damage: How the spec is broken; None if no damage is known.
         is_repair: Whether ``wanted`` mends that damage with a good version, or with a value that
             the service already has or has baked on.
-        repair: The fallback if this change is held: a change to the last good version, or the
-            retry of a version that may end an outage.
-        postponed: The held change to a newer version, if this rollback or repair takes its place.
-        may_end_outage: Whether no task stays up, and ``wanted`` has failed without a verdict.
+        repair: The fallback if this change is held: a change to the last good version, or the retry
+            of a version that may end an outage.
+        postponed: If this binding is such a fallback or a rollback, the held change to a newer
+            version that it stands in for.
+        may_end_outage: Whether the service is down, and ``wanted`` is worth a retry because its
+            earlier failure led to no verdict.
     """
 
     service: Service
@@ -142,9 +146,9 @@ class Binding:
 
     @property
     def credential_may_be_lost(self) -> bool:
-        """Whether the credential in the spec may be gone from Vault, pending another lookup.
+        """Whether one lookup in Vault suggests that the credential in the spec has been revoked.
 
-        That lookup comes within seconds.
+        A second lookup confirms or refutes that within seconds.
         """
         hold = self.target.unproven.get(self.current.id) if self.current else None
         return hold is not None and hold.reason == Reason.LOOKING_AGAIN
@@ -153,12 +157,19 @@ class Binding:
 
     @property
     def names_removed_secret(self) -> bool:
-        """Whether the spec names a Docker secret that is gone, as after Swarm's rollback."""
+        """Whether the service's spec refers to a Docker secret that has been removed.
+
+        That can happen when Swarm rolls back to an older spec.
+        """
         return self.damage == SpecDamage.REMOVED_SECRET
 
     @property
     def has_lost_file(self) -> bool:
-        """Whether a deploy has taken the file from the spec, or its Docker secret was removed."""
+        """Whether the service has lost the secret's file.
+
+        Either a deploy has dropped the reference from its spec, or the Docker secret that the spec
+        refers to was removed.
+        """
         if self.files.references:
             return self.names_removed_secret
         service_id = self.service.id
@@ -171,7 +182,7 @@ class Binding:
 
     @property
     def has_leaked_credential(self) -> bool:
-        """Whether an operator wants the current credential revoked at once."""
+        """Whether the credential in the spec counts as leaked: an operator wants it revoked now."""
         return bool(self.current and self.current.leased and self.current.leased.at_once)
 
     leaked = has_leaked_credential  # released name
@@ -202,7 +213,7 @@ class Binding:
         until: float | None = None,
         steps: Steps = (),
     ) -> Hold:
-        """Return a hold or notice about this secret and service."""
+        """Return a ``Hold`` that names this secret and service; it can also serve as a notice."""
         name, service_name = self.name, self.service.name
         return Hold(
             secret=name,
@@ -220,7 +231,10 @@ class Binding:
 def bindings_by_service(
     targets: Sequence[SecretTarget], apply_fields: frozenset[str], context: Context
 ) -> dict[str, dict[str, Binding]]:
-    """Return a binding for each secret and each service that is listed for it or refers to it.
+    """Return, for every service and each of its secrets, which version it has and should have.
+
+    A service has a secret if the secret's entry lists the service, or if the service's spec refers
+    to one of the secret's versions.
 
     Args:
         apply_fields: Names of the secrets whose changed file fields are applied at once.
@@ -274,7 +288,7 @@ def bindings_by_service(
 def _services_using(
     secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView
 ) -> Iterable[Service]:
-    """Return the services that refer to one of the Docker secrets, or have one of the names."""
+    """Return the services that refer to any of ``secret_ids``, and those named in ``names``."""
     users = {}
     for secret_id in secret_ids:
         for service in swarm.services_by_secret.get(secret_id, ()):
@@ -288,10 +302,11 @@ def _services_using(
 def _hold_if_guard_forbids(
     binding: Binding, files: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Return the binding with a hold if the guard would refuse its new or changed files.
+    """Return the binding, with a hold if the guard would refuse the files that it adds or changes.
 
-    The guard would refuse the service's whole update, and so hold up its other secrets (I8). It
-    allows every swap between versions, and every rollback to a recorded baseline.
+    The guard would refuse the service's whole update, but one secret's problem must not hold up the
+    others (I8). Two changes need no check, because the guard always allows them: replacing one
+    version by another, and rolling back to a recorded baseline.
     """
     swap = binding.swap
     if (
@@ -319,7 +334,7 @@ def _hold_if_guard_forbids(
 def _with_repair_of_broken_spec(
     binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Return the binding of a service whose spec is broken, with a repair added.
+    """Return the binding with a way to repair the service's broken spec, if there is one.
 
     If the change to the wanted version already repairs the spec, set ``is_repair``. Otherwise store
     a change to the last good version, if there is one, in ``repair``. That fallback is used if the
@@ -351,10 +366,12 @@ def _with_repair_of_broken_spec(
 def _with_retry_that_may_end_outage(
     binding: Binding, files: ServiceFiles, context: Context
 ) -> Binding:
-    """Return the binding with a retry added, if a version that failed may end the service's outage.
+    """Return the binding with the retry of a failed version, if that may bring the service up.
 
-    If that version is the wanted one, set ``may_end_outage``. Otherwise store the retry in
-    ``repair``, a fallback that is used if the wanted version is held.
+    This is for a service that is down, and a version whose failure led to no verdict. If that
+    version is the wanted one, set ``may_end_outage``. Otherwise store the retry in ``repair``, a
+    fallback that is used if the wanted version is held. Without such a version, return the binding
+    unchanged.
     """
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
@@ -377,7 +394,7 @@ def _with_retry_that_may_end_outage(
 
 
 def _may_get_version_as_repair(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a broken service may get ``version`` in case the wanted one is held."""
+    """Return whether a broken service may fall back to ``version`` while its wanted one is held."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
     if binding.is_expiring and version.id in binding.target.urgent:
@@ -453,9 +470,11 @@ def _should_keep_current_version(
 ) -> bool:
     """Return whether the service should keep the version in its spec, rather than get ``wanted``.
 
-    It keeps ``current`` while that is a suspect which is being tried alone. It also keeps
-    ``current`` if an adoption has set aside a version newer than ``wanted`` for this service: an
-    update would then only lead to another outdated version.
+    It keeps ``current`` while that is a suspect which is being tried alone.
+
+    It also keeps ``current`` in this case: v3 was adopted while the service had v1, so v3 is set
+    aside for the service, and ``wanted`` is v2. An update would only exchange one outdated version
+    for another.
     """
     if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
@@ -474,8 +493,11 @@ def _references_only_this_version(
 ) -> bool:
     """Return whether the service's references to the secret all lead to ``version``.
 
-    ``ids`` are the ids of the versions in its spec. Return False if the spec names an alias of
-    unknown content, or a removed Docker secret whose file is still available.
+    ``ids`` are the ids of the versions in its spec.
+
+    Return False if the spec names an alias whose content is unknown. Also return False if it names
+    a removed Docker secret whose file ``version`` can still supply, so that an update mends the
+    reference.
     """
     if any(ref.file in version.available_files for ref in dangling_references(files, swarm)):
         return False  # an alias has the bytes of the Docker secret that is gone
@@ -484,10 +506,11 @@ def _references_only_this_version(
 
 
 def _binding_if_version_is_withheld(binding: Binding, wanted: SecretVersion) -> Binding | None:
-    """Return a binding that leaves the service as it is, if ``wanted`` is withheld (I15).
+    """Return a binding that leaves the service as it is, if ``wanted`` is withheld.
 
-    Return None if the version is not withheld, or if the service already has the files that it
-    needs from that version.
+    No service is rolled forward to a version that was deleted, retired or has failed (I15). Return
+    None if the version is not withheld, or if the service already has the files that it needs from
+    that version.
     """
     target, service = binding.target, binding.service
     why = target.why_withheld(wanted)
@@ -549,7 +572,7 @@ def _needs_file_update_now(files: ServiceFiles, version: SecretVersion, apply_fi
 
 
 def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
-    """Name a file that the service needs and the version lacks; empty if there is none."""
+    """Return a message naming a file that the service needs and the version lacks; else empty."""
     for target, file in files.needed_files.items():
         if file not in version.available_files:
             needed = f"the file {file}" if file else f"one file for {target or version.secret}"
@@ -560,10 +583,9 @@ def _missing_file_message(files: ServiceFiles, version: SecretVersion) -> str:
 def _must_not_move_to_version(binding: Binding, wanted: SecretVersion) -> bool:
     """Return whether the service must keep its present version instead of getting ``wanted``.
 
-    It must while its present version is a suspect that awaits its verdict. It also must if
-    ``wanted`` is older, as after a restore of Vault, since an older value may have been revoked
-    long ago. A service goes to an older version only if its own is quarantined, or its tasks cannot
-    start.
+    It must keep a suspect until that has its verdict. It must also keep its version if ``wanted``
+    is older, as after a restore of Vault, because an older value may have been revoked long ago.
+    Only a rollback takes a service to an older version.
     """
     current = binding.current
     if current and current in binding.target.mirrors:
@@ -612,9 +634,11 @@ def _binding_for_rollback(
 
 
 def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Binding | None:
-    """Return the rollback to make instead if the service's change to a newer version is held.
+    """Return the rollback for a failed service whose update to a newer version is held.
 
-    Return None unless the service has failed on its present version, and has a rollback target.
+    The newer version would have made a rollback needless, but the service must not stay on the
+    failed version while it waits. Return None if the service has not failed on its present version,
+    or has no rollback target.
     """
     service, target, current = binding.service, binding.target, binding.current
     if (
@@ -639,11 +663,12 @@ def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Bin
 def _hold_if_other_docker_secret_is_in_the_way(
     binding: Binding, wanted: SecretVersion, swarm: SwarmView
 ) -> Hold | None:
-    """Return the hold if another Docker secret is in the way of the wanted version; else None.
+    """Return a hold if ``wanted`` would displace a Docker secret that it must not; else None.
 
-    Another secret may occupy the file's name. Or the service may have a Docker secret without the
-    bridge's labels that is newer than ``wanted``, and so may hold a newer value. That does not
-    matter if ``wanted`` is Vault's current version.
+    That is so if another secret already has the same file name in the container.
+
+    It is also so if the service has a hand-made secret that was created after ``wanted``, and so
+    may hold a newer value. This second check is skipped if ``wanted`` is Vault's current version.
     """
     if binding.files.hold or binding.target.current == wanted.identity:
         return binding.files.hold
@@ -684,10 +709,10 @@ def _warning_if_template_is_replaced(
 
 
 def hold_conflicting_files(bindings: Mapping[str, Binding], swarm: SwarmView) -> dict[str, Binding]:
-    """Return the bindings whose new files collide with another secret's, each with a hold.
+    """Hold each change that would put a file where another secret of the service has one.
 
-    Service labels can request such files. The engine would refuse the whole update, and so hold up
-    all other secrets (I8).
+    Return only the held bindings, by the secret's name. Service labels can request such files. The
+    engine would refuse the whole update, but one secret's problem must not hold up the others (I8).
     """
     swaps = [binding.swap for binding in bindings.values() if binding.swap]
     with_new_files = {swap.secret for swap in swaps if swap.adds or swap.changes}

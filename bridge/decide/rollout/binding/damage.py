@@ -72,12 +72,14 @@ def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference
 
 
 def removed_version_ids_still_referenced(target: SecretTarget, swarm: SwarmView) -> Iterator[str]:
-    """Yield the ids of removed Docker secrets that were versions, and that a service still names.
+    """Yield the ids of the secret's removed versions that a service's spec still refers to.
 
-    This is for versions that no label records any more, and looks only at services that the
-    configuration does not list. Only its references tie such a service to the secret, so it would
-    otherwise fail unnoticed. A matching name alone proves nothing: the service must also have had
-    another version of the secret.
+    This finds versions that no label records any more, on services that the configuration does not
+    list. Nothing but the dangling reference links such a service to the secret, so its failure
+    would otherwise go unnoticed.
+
+    The reference is recognised by its name, such as `db_v3`. A name alone proves nothing, so the
+    service must also have had another version of the secret.
     """
     service_ids: set[str] = set()
     for version in target.all_versions:
@@ -106,7 +108,7 @@ def has_failure_loop_to_report(service: Service, context: Context) -> bool:
 def _is_back_on_hand_made_secret(
     service: Service, target: SecretTarget, files: ServiceFiles, swarm: SwarmView
 ) -> bool:
-    """Return whether a service is back on a hand-made secret that a good version had replaced."""
+    """Return whether a service has a hand-made secret again, after it baked on a good version."""
     if all(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references):
         return False  # deploys are expected to name the alias
     version, _ = last_rollout_version_and_time(service, target)
@@ -133,8 +135,9 @@ def versions_that_may_repair_spec(
 ) -> Iterator[SecretVersion]:
     """Yield the versions that may repair a service's spec, best first.
 
-    They are its present version, the good versions, and those on which it has baked. Withheld
-    versions are left out (I15).
+    The service's present version comes first. The good versions follow, together with those on
+    which the service has baked. Withheld versions are left out, because no further service may get
+    them (I15).
     """
 
     def may_have(version: SecretVersion) -> bool:

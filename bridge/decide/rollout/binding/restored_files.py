@@ -13,7 +13,7 @@ from bridge.model.swarm.service import Reference
 
 
 def why_service_gets_secret(binding: Binding) -> AskedBy:
-    """Return whether the configuration, a service label or only the spec asks for the secret."""
+    """Return what gives the service this secret: the configuration, a label, or just its spec."""
     mappings = (m for m in binding.target.secret.services if m.service == binding.service.name)
     return next((mapping.asked_by for mapping in mappings), AskedBy.REFERENCE)
 
@@ -39,7 +39,7 @@ def steps_when_deploys_remove_secret(binding: Binding) -> Steps:
 
 
 def _steps_to_remove_secret_from_service(binding: Binding) -> list[Step]:
-    """Return the advice to take the secret from the service for good, and replace its value."""
+    """Return the advice to remove the secret from the service permanently, and then rotate it."""
     name, service = binding.name, binding.service
     steps = []
     asked_by = why_service_gets_secret(binding)
@@ -87,7 +87,7 @@ def _steps_to_add_secret_to_stack_file(binding: Binding, when: str) -> Steps:
 def _format_secret_entry_for_stack_file(
     source: str, target: str, file: Reference | FileFields
 ) -> str:
-    """Return an entry of a service's ``secrets``, without the fields that have their default."""
+    """Return the YAML for one item of a service's ``secrets`` list, leaving out default values."""
     fields = [f"source: {source}"]
     if target != source:
         fields.append(f"target: {json.dumps(target)}")

@@ -54,8 +54,9 @@ class Rollback:
     Attributes:
         why: The reason why the service must leave its version.
         version: The rollback target, if that is a version.
-        restore: The recorded references, to be restored exactly. The engine keeps the old tasks
-            only if the spec equals theirs again.
+        restore: The secret references from before the rollout, if the rollback returns to them.
+            They are restored exactly, because Swarm keeps the old tasks running only if the
+            service's spec equals their spec again.
     """
 
     why: str
@@ -65,6 +66,8 @@ class Rollback:
 
 @dataclass(frozen=True, slots=True)
 class _RollbackInput:
+    """The input of the rules that choose a rollback target for one secret of one service."""
+
     service: Service
     target: SecretTarget
     current: SecretVersion
@@ -79,13 +82,19 @@ class _RollbackInput:
         return mark.by if mark else None
 
     def older_usable_versions(self) -> list[SecretVersion]:
-        """Return the older versions that the service may have: newest first, failed ones last."""
+        """Return the older versions that the service may be rolled back to, best first.
+
+        Newer versions come before older ones, and versions that have failed come last.
+        """
         return rollback_targets(
             self.target.mirrors, self.current, HandoutPurpose.ROLLBACK, self.facts_of
         )
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
-        """Return the facts that decide whether this service may be rolled back to a version."""
+        """Return what is known about a version and this service, such as whether it had it before.
+
+        The rules for withheld versions use this to decide whether a rollback may go there.
+        """
         record = self.current.open_record(self.service_id)
         was_baseline = record is not None and version.id in record.baseline_ids
         return replace(
@@ -97,17 +106,18 @@ class _RollbackInput:
 
 
 def referenced_version_ids(references: References | None) -> frozenset[str]:
-    """Return the ids of the versions that references name."""
+    """Return the ids of the versions that a spec's secret references point to."""
     return version_ids_in_references(references or ())
 
 
 def _usable_baseline(case: _RollbackInput) -> References | None:
-    """Return the references from before the open rollout, if the service may return to them.
+    """Return the secret references from before the open rollout, if the service may have them.
 
-    Return None if their version is withheld or invalid, was blamed for a failure of the service, or
-    was rolled back by an operator. Also return None if they cannot be restored, or if the open
-    rollout is itself a rollback. An empty tuple is a valid target: the service had no file before
-    the rollout.
+    An empty tuple is a valid result: the service had no file of the secret before the rollout.
+
+    Return None if the open rollout is itself a rollback, or if the references cannot be restored.
+    Also return None if their version is ruled out: it is withheld or invalid, it was blamed for a
+    failure of the service, or an operator has rolled it back.
     """
     target = case.target
     record = case.current.open_record(case.service_id)
@@ -128,10 +138,11 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
 
 
 def _restorable_references(recorded: References, case: _RollbackInput) -> References | None:
-    """Return the recorded references, each pointing to a Docker secret that still exists.
+    """Return the references in ``recorded``, adjusted so that each names an existing secret.
 
-    A removed Docker secret is replaced by a copy of its bytes. Return None if there is no copy, or
-    if the service's spec already has that copy.
+    A reference to a removed Docker secret is pointed at another Docker secret with the same value.
+    Return None if there is no such substitute. Also return None if the service's spec already has
+    the substitute, since the rollback would then change nothing.
     """
     references = tuple(_redirect_reference_if_secret_removed(ref, case.swarm) for ref in recorded)
     ids = {reference["SecretID"] for reference in references}
@@ -145,7 +156,7 @@ def _restorable_references(recorded: References, case: _RollbackInput) -> Refere
 def _redirect_reference_if_secret_removed(
     reference: Mapping[str, Any], swarm: SwarmView
 ) -> Mapping[str, Any]:
-    """Return the secret reference, pointed at an identical Docker secret if its own was removed.
+    """Return the reference; if its Docker secret was removed, point it at one with the same value.
 
     A reference to an alias that has since been switched gets the version that the alias held. A
     reference to a removed version gets the alias that still holds its value.
@@ -190,10 +201,11 @@ def _baseline_version(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _older_version_if_baseline_unusable(case: _RollbackInput) -> SecretVersion | None:
-    """Return the best older version as the rollback target, if the baseline cannot serve.
+    """Return the best older version as the rollback target, if the baseline is not suitable.
 
-    The baseline cannot serve if it is unusable, or if it lacks a file that the service has had
-    before. Otherwise return None.
+    The baseline is not suitable if ``_usable_baseline`` rejects it, or if it would take away a file
+    that the service has had before. Return None if the baseline is suitable, or if the open rollout
+    is already a rollback.
     """
     service_id, baseline = case.service_id, _usable_baseline(case)
     if baseline:
@@ -214,10 +226,11 @@ def _newest_allowed_version(case: _RollbackInput) -> SecretVersion | None:
 
 
 def _good_version_if_service_was_blamed(case: _RollbackInput) -> SecretVersion | None:
-    """Return, as the rollback target, a good version whose failure was blamed on the service.
+    """Return a good version that is set aside only because the service itself seemed at fault.
 
-    This is needed when Swarm takes the bridge's rollback for a failed update, and returns the
-    service to the version that failed first. Return None if there is no such version.
+    Say that `api` fails on `db_v2`, and the bridge rolls it back to the good `db_v1`. Tasks fail
+    there too, so Swarm undoes that update, and `api` has `db_v2` again. `db_v1` is now set aside
+    for `api`, but is still its rollback target. Return None if there is no such version.
     """
     current = case.current
     mark = current.quarantine_for(case.service_id)
@@ -300,8 +313,8 @@ def _quarantine_requiring_rollback(
 def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> bool:
     """Return whether a rollback moves running tasks to a credential that is about to expire.
 
-    Tasks may be running although the rollout is stuck: one node may lack the room or the image,
-    while the tasks on the others work with the new credential.
+    This is asked when some new tasks cannot start, for example because one node lacks the memory or
+    the image. The tasks on the other nodes may already work with the new credential.
     """
     if rollback.version is None or rollback.version.id not in case.target.urgent:
         return False
@@ -339,10 +352,10 @@ def _rollback_from_first_matching_rule(
 
 
 def _may_stay_or_roll_forward(case: _RollbackInput) -> bool:
-    """Return whether the service needs no rollback, as it may have its version or a newer one.
+    """Return whether the service needs no rollback: it may keep its version, or get a newer one.
 
-    It may keep a quarantined version if it returned to that version because an operator's rollback
-    failed.
+    It may keep even a quarantined version in one case. An operator rolled back from v2 to v1, the
+    service failed on v1, and so it has returned to v2.
     """
     newest = _newest_allowed_version(case)
     newer = (
@@ -354,9 +367,9 @@ def _may_stay_or_roll_forward(case: _RollbackInput) -> bool:
 
 
 def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
-    """Return whether the version is a suspect whose one try alone on the service is running.
+    """Return whether the service is right now trying this suspect version, with no other change.
 
-    Any further update of the service would replace that try.
+    A suspect gets only one such try, and any further update of the service would cut it short.
     """
     mark = version.quarantine_for(service_id)
     return bool(
@@ -368,10 +381,10 @@ def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
 
 
 def awaits_verdict_on_suspect(version: SecretVersion, service: Service) -> bool:
-    """Return whether a suspect is being tried alone, and the try can still give a verdict.
+    """Return whether the service is trying a suspect alone, and that try can still give a verdict.
 
-    Once somebody else has changed the service, a failure no longer counts against the suspect. A
-    newer version must then not wait for the verdict.
+    It cannot once somebody else has changed the service's task template, because that change could
+    be the cause of a failure too. A newer version then need not wait for the try to end.
     """
     record = version.open_record(service.id)
     is_intact = record is not None and service.matches_template_hash(record.frame)
@@ -428,7 +441,10 @@ def may_fail_on_any_version(service_id: str, target: SecretTarget, version: Secr
 
 
 def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> SecretVersion | None:
-    """Return the former version that only an operator may roll back to, if there is one."""
+    """Return an older version that is withheld but has not failed; None if there is none.
+
+    The bridge does not roll back to such a version by itself, but an operator may.
+    """
     for version in target.mirrors:
         sound = not (version.quarantined or version.id in target.ended or version.is_gone)
         if sound and version.order < current.order and target.why_withheld(version):
@@ -437,11 +453,11 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
 
 
 def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Step | None:
-    """Return the advice to undo an operator's rollback by running `rollback --to`.
+    """Return the advice to undo an operator's rollback with `rollback --to <former version>`.
 
-    The usual advice is `resume`, but that may also let a newer version roll out. `rollback --to`
-    returns only to the version from before the rollback. Return None if `resume` is enough, or if
-    there is no version to return to.
+    The usual way to undo a rollback is `resume`, but that may also let a newer version roll out.
+    `rollback --to` brings back just the version that was in use before the rollback. Return None if
+    `resume` is enough, or if there is no version to return to.
     """
     good = (v for v in target.rolled_back if v.is_rollout_complete and not target.why_withheld(v))
     former = target.version_before_rollback(service_id) or next(good, None)

@@ -46,9 +46,10 @@ _STEPS = (
 def label_versions_that_sealed_vault(
     bound: _BindingsByService, context: Context
 ) -> Iterator[Annotate]:
-    """Yield labels that record that Vault stopped answering during a rollout to its own service.
+    """Label the versions whose rollout to Vault's own Swarm service left Vault unreachable.
 
-    Each label goes on a version that the Vault service is trying, or has just failed on.
+    An unreachable Vault counts as sealed. The label goes on each version that the Vault service is
+    trying, or has just failed on.
     """
     for service, bindings in _vault_services(bound, context):
         if not any(_is_vault_unreachable(binding, context) for binding in bindings.values()):
@@ -116,8 +117,8 @@ def _with_hold_against_vault_restart(binding: Binding, sealing: SecretVersion) -
     """Return a Vault server's binding with a hold, since an update would restart and seal it.
 
     ``sealing`` is the version whose failed rollout sealed Vault before. Even the replacement of an
-    expiring credential is held. A rollback, the repair of a lost file, and a later ``rotate`` are
-    not.
+    expiring credential is held. Three changes are not held: a rollback, restoring a missing file,
+    and a `rotate` that an operator requested after that failure.
     """
     if binding.is_rollback or binding.has_lost_file:
         return binding  # Vault may not start at all without this change

@@ -16,7 +16,12 @@ from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 
 
 def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
-    """Lift the quarantine that an adoption put on a version, if the service now runs on it."""
+    """Lift the quarantine of an adopted version once the service runs on that version anyway.
+
+    An adoption sets the version aside for services that had an older one, so that adopting restarts
+    no task. A later deploy may still give them the version. The quarantine is lifted when their
+    tasks have stayed up on it, or when the next rollout needs it as a rollback target.
+    """
     service = rollout.service
     for binding in rollout.bindings.values():
         target, current = binding.target, binding.current

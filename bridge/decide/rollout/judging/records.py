@@ -56,9 +56,10 @@ REASON_BY_QUARANTINE_CAUSE = {
 
 
 def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
-    """Yield the label writes that must precede the service's next update (I10).
+    """Yield the label writes, such as rollout records, that must precede the service's update.
 
-    A rollout record that is already stored with the same content is not written again.
+    They come first so that a bridge that is killed in between can finish the same rollout (I10). A
+    rollout record that is already stored with the same content is not written again.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_blocked_rollout(rollout)
@@ -96,10 +97,10 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
 def _retries_including_this_update(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion
 ) -> UndecidedTries | None:
-    """Return the record of how often the service has retried a version that has no verdict.
+    """Return the service's retry counts for a version whose failure led to no verdict.
 
-    If this update is such a retry, count it too. Otherwise return the stored record unchanged, or
-    None if there is none.
+    If the next update is such a retry, the counts include it. Otherwise they are returned as
+    stored; None if none are stored.
     """
     service = rollout.service
     tries = version.retry_record_for(service.id)
@@ -117,8 +118,9 @@ def _retries_including_this_update(
 def is_retry_of_blocked_rollout(binding: Binding) -> bool:
     """Return whether a change counts as a retry after the service's new tasks could not start.
 
-    Every change does, with two exceptions: a rollback, and a repair with a version whose own tasks
-    have not failed to start.
+    Such a retry waits for a backoff. Nearly every change counts, whatever its secret. A rollback
+    never does. A repair counts only if tasks have already failed to start on the version that it
+    brings.
     """
     if not is_exempt_from(Gate.BLOCKED, binding):
         return True
@@ -148,8 +150,8 @@ def _new_rollout_record(
 ) -> RollRecord:
     """Return the rollout record for the service's next update.
 
-    ``run`` is how many seconds a worker's run usually takes, or 0. ``uptime`` is the longest time
-    that a task is known to have stayed up.
+    ``run`` is how many seconds a task of this service usually runs if it is a worker; otherwise 0.
+    ``uptime`` is the longest time, in seconds, that one of its tasks is known to have stayed up.
 
     If the update replaces an unproven version, the record normally keeps the baseline from that
     version's rollout.
@@ -190,7 +192,7 @@ def _new_rollout_record(
 
 
 def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
-    """Return whether the rollout that replaces an unproven version takes over its baseline.
+    """Return whether the next rollout keeps the baseline of the unproven ``version`` it replaces.
 
     Say that a service went from v1 to v2, and gets v3 before it has proved v2. True means that a
     failure of v3 leads back to v1, the baseline in ``record``. False means that it leads back to
@@ -233,10 +235,11 @@ def _is_already_failing_before_update(
 
 
 def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
-    """Return whether the bridge has no reason to doubt any of the service's secrets.
+    """Return whether all of the service's secrets can be assumed to work.
 
-    That is so without an open rollout, a due rollback, an invalid credential or a broken spec.
-    Otherwise a secret may be why the service's tasks exit.
+    They can if the service has no open rollout, no due rollback, no invalid credential and no
+    broken spec. Otherwise a secret may be the reason why its tasks exit, so their run times do not
+    show how long a normal run takes.
     """
     if rollout.status.changes:
         return False
@@ -260,7 +263,10 @@ def _restores_version_taken_from_service(binding: Binding, version: SecretVersio
 
 
 def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
-    """Return whether the bridge gave the service the wanted version, and that was undone."""
+    """Return whether the bridge has rolled the wanted version out, but the service lost it again.
+
+    A deploy that puts the service back on the alias has that effect, for example.
+    """
     wanted, current, service_id = binding.wanted, binding.current, binding.service.id
     record = wanted.records.get(service_id) if wanted else None
     if wanted is None or record is None or wanted == current or record.skipped:
@@ -274,7 +280,10 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
 
 
 def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
-    """Reopen the rollout record of a service that was updated at 0 replicas, and now has tasks."""
+    """Reopen the rollout record of a service that was updated at 0 replicas, and now has tasks.
+
+    Return the change with its new record.
+    """
     service, version = rollout.service, change.version
     record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
     record = replace(
@@ -288,7 +297,7 @@ def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> Secr
 
 
 def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
-    """Mark a rollout as done, and drop the labels of the service's failures on that version.
+    """Mark a rollout as done, and drop the labels that say the service failed on that version.
 
     For a job or a service at 0 replicas, the record also says that no task has tried the version.
     """
@@ -314,7 +323,7 @@ def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
 
 
 def record_skipped_rollouts(rollout: ServiceRollout) -> None:
-    """Mark a rollout as done, with no update, if the service already has the version's value."""
+    """Mark a rollout as done without updating the service, if it already has the same value."""
     service, at = rollout.service, timestamp(rollout.context.now)
     for version in rollout.versions:
         if not version.unchanged or service.id in version.records:
@@ -331,8 +340,8 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
 def record_that_deploys_interrupt_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
     """Note in the rollout record that deploys keep replacing the new tasks before they are up.
 
-    Only the leading bridge has seen that happen, so the `status` command must read it from the
-    record.
+    Only the leading bridge watches the tasks for long enough to see that. The note lets the
+    `status` command report it too.
     """
     record = version.open_record(rollout.service.id)
     if record and not record.starts_in_vain:
@@ -364,10 +373,12 @@ def quarantine(
     """Quarantine a version for the service, or with ``everywhere`` for all services.
 
     Args:
-        undecided: Whether the version may be tried again. This is ignored for a credential that the
-            bridge can replace with a new one.
-        late: Whether the service failed on its former version only long after the first failure.
-            The version is then not retried while the service is healthy.
+        by: The cause of the quarantine.
+        undecided: Whether the failure led to no verdict, so that the version may be tried again.
+            This is ignored for a credential that the bridge can replace with a new one.
+        late: Whether the service also failed on its former version, but so much later that the two
+            failures are probably unrelated. The version is then not retried while the service is
+            healthy.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     tries = None
@@ -407,7 +418,8 @@ def make_quarantine_final(
 ) -> None:
     """Make a quarantine final, so that the version is not tried again automatically.
 
-    That holds even if the service fails later.
+    It is not retried even if the service later fails on its former version too. ``mark`` is the
+    quarantine to store.
     """
     service = rollout.service
     label = quarantine_label_name("" if version.is_quarantined_for_all else service.id)
@@ -417,13 +429,16 @@ def make_quarantine_final(
 
 
 def lift_manual_rollback_quarantine(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Lift the quarantine from a `docker service rollback` that a second rollback has undone."""
+    """Lift a version's quarantine because an operator has undone their `docker service rollback`.
+
+    The first rollback set the version aside, and a second one has brought it back.
+    """
     why = f"an operator rolled {rollout.service.name} forward to it again"
     lift_quarantine(rollout, version, why)
 
 
 def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -> None:
-    """Let this service have a version again; a quarantine for all services stays."""
+    """Drop the version's quarantine for this service, but keep any quarantine for all services."""
     drop = frozenset({quarantine_label_name(rollout.service.id)})
     rollout.notes.append(
         Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
@@ -482,10 +497,10 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
 
 
 def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
-    """Return a hash of the nodes, the service's spec and its entries in the configuration.
+    """Return a hash of everything that may decide whether the service's tasks can start.
 
-    If the hash changes, tasks that could not start may now be able to, so their rollout is retried
-    sooner.
+    It covers the nodes, the service's spec, and its entries in the configuration. If the hash
+    changes, tasks that could not start may now be able to, so their rollout is retried sooner.
     """
     service = rollout.service
     mappings = (m for binding in rollout.bindings.values() for m in binding.target.secret.services)
@@ -521,7 +536,8 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
 def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
     """Return when the service last finished a bake on a version in its spec; else None.
 
-    Labels store whole seconds, so one second is added. Kept for external programs.
+    The result is rounded up by one second, because labels store only whole seconds. Kept for
+    external programs.
     """
     times = []
     for version in rollout.versions:
@@ -554,8 +570,8 @@ def drop_abandoned_rollout_records(
 def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     """Return whether a service still needs its open rollout record on a version.
 
-    It does while it has the version or should get it. The record also stays while Swarm may roll
-    back to the version, because the bridge could not judge that rollback without it.
+    The record is needed while the service has the version or should get it. It is also needed while
+    Swarm may roll back to the version, because the bridge reads the record to judge that rollback.
     """
     if service.torn or version.id in service.secret_ids:
         return True

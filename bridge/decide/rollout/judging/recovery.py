@@ -56,9 +56,10 @@ def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersio
 
 
 def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
-    """Return the advice to deploy the former release, if the service was down before its update.
+    """Return the advice to deploy the former image and settings, if a deploy may be the cause.
 
-    Return no steps if the service was up before it got the version, or has stayed up since.
+    That is so if the service was already down before it got the version. Return no steps if it was
+    up then, or has stayed up since.
     """
     if time_last_up_before_update(version, rollout.service.id) is not None or rollout.has_stayed_up:
         return ()
@@ -67,7 +68,10 @@ def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) ->
 
 
 def steps_to_restart(rollout: ServiceRollout) -> Steps:
-    """Return the advice to restart a service that Swarm has given up on; empty if it has not."""
+    """Return the advice to force a restart if Swarm has stopped restarting the service's tasks.
+
+    Otherwise return no steps.
+    """
     if not rollout.history.has_swarm_given_up():
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
@@ -79,7 +83,10 @@ def steps_to_restart(rollout: ServiceRollout) -> Steps:
 
 
 def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether a service was up before a version, and now fails with it and without it."""
+    """Return whether a service now fails both on the version and on its former one.
+
+    This applies only to a service that was up before it got the version.
+    """
     service = rollout.service
     tries = version.retry_record_for(service.id)
     if not (
@@ -97,7 +104,8 @@ def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRo
 def is_retry_without_verdict(binding: Binding) -> bool:
     """Return whether a change retries a version whose earlier failure led to no verdict.
 
-    In such a retry, the version is tried alone.
+    A failure leads to no verdict if the service fails on its former version too. The retry tries
+    the version alone.
     """
     if not (binding.alone and binding.wanted):
         return False
@@ -105,7 +113,7 @@ def is_retry_without_verdict(binding: Binding) -> bool:
 
 
 def hold_retries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold the retries that are not yet due, of versions whose failure led to no verdict."""
+    """Hold the retry of each version that failed without a verdict, until that retry is due."""
     tries = [
         b
         for b in rollout.ready
@@ -138,7 +146,11 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
 
 
 def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether a failed version gets no further retry while the service is healthy."""
+    """Return whether a failed version has used up its retries on the service while that is up.
+
+    There are ``MAX_TRIES_ON_HEALTHY_SERVICE`` of them. There are none if the former version failed
+    only much later. Retries while the service is down are not limited by this.
+    """
     tries = version.retry_record_for(rollout.service.id)
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
@@ -146,10 +158,10 @@ def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
 def _retries_due_during_outage(
     rollout: ServiceRollout, repairs: Sequence[Binding]
 ) -> Sequence[Binding]:
-    """Return which failed versions a service that is down retries now; empty if no retry is due.
+    """Choose the failed versions to retry now on a service that is down; empty if none is due.
 
-    ``repairs`` are the changes that may end the outage. With two of them, A and B, successive
-    retries take A and B together, then A alone, then B alone, and start over.
+    ``repairs`` are the retries to choose from. Say that there are two, A and B. The first update
+    tries A and B together, the next A alone, the next B alone, and then the sequence repeats.
     """
     now = rollout.context.now
     if not repairs or now < _earliest_next_try(rollout, repairs[0]):
@@ -182,7 +194,8 @@ def _retries_due_during_outage(
 def _was_rollback_undone_since_last_retry(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether Swarm has undone a rollback that the bridge sent after the latest retry.
 
-    The rollback is then due again, but need not come before the next try.
+    The rollback is then due again. But it has already been attempted once, so the next retry need
+    not wait for it.
     """
     if not (binding.swap and swarm_undid_rollback(binding)):
         return False
@@ -201,7 +214,7 @@ def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[UndecidedTrie
 
 
 def highest_retry_count(rollout: ServiceRollout) -> int:
-    """Return the highest number of retries among the service's versions without a verdict."""
+    """Return the retry count of the service's most often retried version that has no verdict."""
     return max((tries.count for tries in _retry_records_of_service(rollout)), default=0)
 
 
@@ -255,7 +268,7 @@ def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
 
 
 def swarm_undid_rollback(binding: Binding) -> bool:
-    """Return whether the rollback target failed too, so that Swarm has undone the rollback.
+    """Return whether Swarm has undone the bridge's rollback, as tasks failed on its target too.
 
     The service is then back on the version that failed first, which has no verdict yet.
     """
@@ -268,11 +281,12 @@ def swarm_undid_rollback(binding: Binding) -> bool:
 
 
 def is_retried_while_rollback_is_due(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether new tasks are giving a failed version another try before its rollback.
+    """Return whether new tasks are trying a failed version again before it is rolled back.
 
-    This concerns a version whose failure has no verdict yet. It gets such a try if Swarm has undone
-    the rollback, or if the failing service has since got another secret's new version, which may be
-    the cure.
+    This concerns a version whose failure has no verdict yet, and happens in two ways. Swarm may
+    have undone the bridge's rollback, which restarted the tasks on the failed version. Or the
+    failing service has since got a new version of another secret, which may have fixed the real
+    cause.
     """
     if swarm_undid_rollback(binding):
         return True
@@ -333,8 +347,9 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
 def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
     """Return the action that resumes an update which Swarm paused, once all tasks have stayed up.
 
-    This applies to the retry of a failed version, and to the bridge's own rollback. No version can
-    bake while the update is paused. Return None if there is nothing to resume.
+    Only two kinds of update are resumed: the retry of a failed version, and the bridge's own
+    rollback. No version can bake while the update is paused. Return None if there is nothing to
+    resume.
     """
     service, progress = rollout.service, rollout.observed.progress
     if service.update not in PAUSED or progress.lacks_tasks or progress.others:

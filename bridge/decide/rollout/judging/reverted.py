@@ -50,7 +50,7 @@ def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
 def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     """Give a verdict on the versions that Swarm has rolled back.
 
-    Without a label that records the verdict, they would be rolled out again.
+    The verdict is stored in a label. Otherwise the bridge would roll the same versions out again.
     """
     service, tasks = rollout.service, rollout.observed.tasks
     changes = [
@@ -83,7 +83,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
 def _changes_awaiting_valid_credential(
     rollout: ServiceRollout, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
-    """Return the service's other open rollouts that must get a verdict after Swarm's rollback.
+    """Return the open rollouts that must be judged along with those that Swarm has rolled back.
 
     Say that tasks fail on `tls_v2` while their database credential is invalid. The verdict on
     `tls_v2` waits until that credential is replaced. If the replacement fails too, Swarm's rollback
@@ -151,8 +151,8 @@ def _tasks_exited_despite_valid_credentials(
 def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether a deploy has undone a rollout that still needs a verdict.
 
-    That is so if the update was sent and its record is still open, or if the service crashed after
-    the bake on a version that is not yet good.
+    An open rollout needs a verdict once its update has been sent. A finished rollout needs one only
+    if the version is not yet good, and the service crashed on it after the bake.
     """
     service, context, version = rollout.service, rollout.context, change.version
     later = (other.record for other in rollout.status.changes if other.secret == change.secret)
@@ -168,8 +168,9 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
 def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretChange) -> None:
     """Finish, continue or restart a rollout that a deploy has undone.
 
-    Finish it if the tasks have baked between deploys, and no further proof is needed. Keep its
-    record open if a later proof or verdict needs the record. Otherwise drop the record, so that the
+    Finish it if the tasks have stayed up on the version between deploys for as long as the bake
+    demands, and need no further proof. Keep the rollout record open if the version has yet to be
+    proved, or if a later verdict depends on the record. Otherwise drop the record, so that the
     rollout starts again.
     """
     service, version, context = rollout.service, change.version, rollout.context
@@ -205,12 +206,13 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
 
 
 def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
-    """Quarantine the versions that an operator has left with ``docker service rollback``.
+    """Quarantine the versions that an operator's ``docker service rollback`` took from the spec.
 
-    A second rollback brings those versions back, and lifts their quarantine.
+    If a second rollback brings those versions back, lift their quarantine.
 
     Args:
-        previous: Ids of the secrets in the PreviousSpec, which the rollback has replaced.
+        previous: Ids of the secrets that the service had before the rollback, from its
+            PreviousSpec.
     """
     for version in rollout.versions:
         mark = version.asides.get(rollout.service.id)
@@ -234,11 +236,12 @@ def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozense
 
 
 def _versions_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
-    """Return the versions that the service may have had from a deploy, without the bridge's record.
+    """Return the versions that a deploy may have given the service before it was rolled back.
 
-    Only secrets for which the service now has an adopted version are considered. The versions
-    returned are not in the spec, and have neither a rollout record nor a quarantine for the
-    service.
+    A deploy leaves no rollout record, so these are guesses, which the caller checks against the
+    previous spec. They are all versions that are not in the spec, and have neither a rollout record
+    nor a quarantine for the service. Only secrets whose present version is an adopted one are
+    searched.
     """
     service = rollout.service
     versions = []
@@ -255,9 +258,12 @@ def _versions_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVer
 def _is_rejected_by_operator(
     rollout: ServiceRollout, version: SecretVersion, previous: frozenset[str]
 ) -> bool:
-    """Return whether an operator's rollback means that the service should not have a version.
+    """Return whether an operator's `docker service rollback` counts as rejecting the version.
 
-    Not every rollback does, because Swarm restores whatever spec the last write replaced.
+    The command restores whatever spec came before the last write, which may not be what the
+    operator meant. So it does not count if it led to a retired credential, a removed Docker secret
+    or a newer version. Otherwise it rejects the version if the service had that just before the
+    rollback. ``previous`` has the ids of the secrets that it had then.
     """
     binding = rollout.bindings[version.secret]
     current, target = binding.current, binding.target
@@ -273,7 +279,11 @@ def _is_rejected_by_operator(
 def _was_in_previous_spec(
     previous: frozenset[str], version: SecretVersion, rollout: ServiceRollout
 ) -> bool:
-    """Return whether the previous spec had the version, or the same bytes from an earlier one."""
+    """Return whether the service's previous spec had the version.
+
+    An older version with the same value counts too, if the bridge skipped the update for that
+    reason.
+    """
     for other in rollout.bindings[version.secret].target.mirrors:
         if other.id not in previous:
             continue
@@ -285,7 +295,7 @@ def _was_in_previous_spec(
 def _later_versions_skipped_for_same_value(
     version: SecretVersion, rollout: ServiceRollout
 ) -> list[SecretVersion]:
-    """Return the later versions that needed no update of the service, having the same value."""
+    """Return the later versions whose rollout the service skipped, as their value was the same."""
     kept_ids = {file.id for file in version.files.values()}
     skipped = []
     for other in rollout.bindings[version.secret].target.mirrors:
@@ -296,7 +306,10 @@ def _later_versions_skipped_for_same_value(
 
 
 def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
-    """Return the recorded rollouts whose version is no longer in the spec, and has no verdict."""
+    """Return the service's recorded rollouts that were undone, and have no verdict yet.
+
+    A rollout counts as undone if its version is no longer in the service's spec.
+    """
     service = rollout.service
     changes = []
     for binding in rollout.bindings.values():

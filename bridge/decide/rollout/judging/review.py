@@ -67,9 +67,9 @@ def _is_verdict_reviewable(
 def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) -> bool:
     """Return whether a good version is quarantined because the service itself seemed at fault.
 
-    ``mark`` is the quarantine. It arises when Swarm rolls back an update to a good version. Like
+    That happens when Swarm rolls back an update to a good version. ``mark`` is the quarantine. Like
     any verdict it may be wrong, so it is checked again after the rollback. Return False for a
-    leased credential.
+    leased credential, which is not checked again in this way.
     """
     return mark.by == QuarantineCause.SERVICE and version.is_rollout_complete and not version.leased
 
@@ -121,9 +121,11 @@ def _finalise_or_withdraw_verdict(
 
 
 def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
-    """Return whether one of ``tasks`` has failed, unless a later release may be the cause.
+    """Return whether one of ``tasks``, which started after a rollback, has failed.
 
-    ``mark`` is the quarantine of the version that failed first; releases since then count as later.
+    ``mark`` is the quarantine of the version that was rolled back. Return False if somebody has
+    changed the service's image or settings since that version failed, because that change may be
+    the cause.
     """
     history = rollout.history
     if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
@@ -142,7 +144,11 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
 def _tasks_since_failure(
     version: SecretVersion, mark: Quarantine, rollout: ServiceRollout
 ) -> list[Task]:
-    """Return the tasks that were created after the version failed, and have only proven secrets."""
+    """Return the tasks that were created after the version failed, and run without it.
+
+    Tasks that have an unproven version of any secret are left out, because their failure could be
+    that version's fault.
+    """
     tasks = rollout.observed.tasks
     # Swarm's own rollback creates tasks before the bridge gives its verdict.
     tried = (task.created for task in tasks if version.id in task.secret_ids)
@@ -164,9 +170,9 @@ def _is_docker_secret_proven(secret_id: str, rollout: ServiceRollout) -> bool:
 
 
 def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase) -> bool:
-    """Return whether the rollback to a proven version has failed.
+    """Return whether the service has failed on its rollback target, although that is proven.
 
-    The answer comes from the state of the update, since the task history may not show the failure.
+    This reads the state of the update, since Swarm's task history may not show the failure.
     """
     service, former = rollout.service, binding.current
     if former is None or not former.is_proved_for(service.id):
@@ -182,8 +188,9 @@ def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase
 def cancel_rollback(rollout: ServiceRollout) -> None:
     """Cancel a pending rollback, because the service has baked on the failed version after all.
 
-    This applies to versions whose failure has no verdict yet. The former value may already be
-    revoked. Each rollback would then stop healthy tasks, only to be undone by Swarm.
+    This applies to versions whose failure has no verdict yet. Rolling back now could do harm: if
+    the former value is already revoked, the rollback would stop healthy tasks, fail, and be undone
+    by Swarm.
     """
     service = rollout.service
     for version in rollout.versions:

@@ -10,8 +10,9 @@ from bridge.model.stored.secret_version import SecretVersion
 def has_same_value_as_proven_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether a version has the same bytes as the working version that it replaced.
 
-    That is common: patching one field in Vault gives every secret of the path a new version, and
-    each of them is rolled out to the services on its alias.
+    That is common: patching one field in Vault gives every secret of the path a new version, even
+    if its own field is unchanged. A service that uses such a secret through the alias is still
+    rolled to the new version.
     """
     service_id = rollout.service.id
     target = rollout.bindings[version.secret].target

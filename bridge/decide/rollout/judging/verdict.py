@@ -66,9 +66,10 @@ class FailedUpdate:
         changes: The secrets that the update changed.
         why: The message that describes the failure.
         reverted: Whether Swarm has already rolled the update back, or a deploy has undone it.
-        start_error: The engine's error, if Swarm rolled back for a task that never started, or
-            ``EXIT_WITHIN_MONITOR_MESSAGE``.
-        short_run: Whether Swarm rolled back because a worker finished its run within ``monitor``.
+        start_error: The engine's error, if Swarm rolled back because a task never started. With
+            ``short_run``, it is ``EXIT_WITHIN_MONITOR_MESSAGE``. Otherwise it is empty.
+        short_run: Whether Swarm rolled back because a worker finished its run within
+            ``update_config.monitor``, which Swarm takes for a failure.
     """
 
     rollout: ServiceRollout
@@ -102,7 +103,10 @@ def _had_other_invalid_credential(failure: FailedUpdate, version: SecretVersion)
 def _other_invalid_credential(
     failure: FailedUpdate, version: SecretVersion
 ) -> SecretVersion | None:
-    """Return a credential of another secret that the failed tasks had, if it may be invalid."""
+    """Return a credential that the failed tasks had and that may be invalid; None without one.
+
+    Credentials of the same secret as ``version`` are ignored.
+    """
     updated = {change.secret: change.version for change in failure.changes}
     for name, binding in failure.rollout.bindings.items():
         # After Swarm's rollback the spec no longer has the versions of the failed tasks.
@@ -137,12 +141,14 @@ def _is_proven_but_reverted_with_candidate(failure: FailedUpdate, version: Secre
 
 
 def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
-    """Return whether another secret may explain the failure.
+    """Return whether another secret of the service, and not ``version``, may explain the failure.
 
-    That secret must have a pending change or a credential that may be invalid, and not be paused.
-    It may be the cause even if its version is good, since a value can stop working after ``bake``.
-    This applies only if the service was failing before the update, or never finished the rollout of
-    an earlier version.
+    This needs a sign that the trouble is older than the update: the service was already failing, or
+    never finished its rollout of an earlier version.
+
+    The other secret must then have a pending change, or a credential that may be invalid. Its
+    version may even be good, since a value can stop working after the bake. A paused secret does
+    not count.
     """
     rollout, service_id = failure.rollout, failure.rollout.service.id
     mark = version.asides.get(service_id)
@@ -291,9 +297,9 @@ def judge_failed_update(failure: FailedUpdate) -> None:
 
 
 def _defer_verdict_until_credential_works(failure: FailedUpdate, version: SecretVersion) -> None:
-    """Report the failure without blaming the version, since another credential may be invalid.
+    """Report the failure but blame no version, as another secret's credential may be invalid.
 
-    The version is judged once the service has a working credential.
+    ``version`` is judged once the service has a working credential for that other secret.
     """
     rollout, credential = failure.rollout, _other_invalid_credential(failure, version)
     assert credential  # noqa: S101 - its rule has matched
@@ -338,9 +344,11 @@ def _quarantine(failure: FailedUpdate, version: SecretVersion, by: QuarantineCau
 def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     """Treat a failure on a proven version as the service's own fault.
 
-    The service normally stays on the version. The version is quarantined for the service only if
-    the update was already undone, if an operator's rollback led to the version, or if the version
-    became good while the service stayed on an older good version.
+    The service normally stays on the version, and nothing is quarantined. In three cases the
+    version is quarantined for this service. The first is an update that was already undone, which
+    would otherwise be sent again. The second is a version that an operator rolled back to. The
+    third is a version that became good while this service stayed on an older good one. In the last
+    two, the quarantine returns the service to its former version.
     """
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
@@ -371,8 +379,8 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
 def _was_left_on_older_good_version(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the version became good while this service stayed on an older good one.
 
-    That happens if no node could take the service's tasks, for example. The service has kept its
-    former version in use, so nobody was told to revoke that value.
+    That happens if no node could take the service's tasks, for example. The older version was then
+    never reported as unused, so its value should still work as a rollback target.
     """
     version, record, service = change.version, change.record, rollout.service
     if record.back or record.baked or record.untried or record.repairs:

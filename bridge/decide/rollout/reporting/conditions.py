@@ -69,7 +69,11 @@ def report_findings_from_spec(rollout: ServiceRollout, binding: Binding) -> None
 
 
 def report_health(rollout: ServiceRollout) -> None:
-    """Report a service that fails, or that is baking on a version from a stack deploy."""
+    """Report the health of a service that has no open rollout.
+
+    It may be replacing tasks from a lost node, failing, or baking on a version that a stack deploy
+    gave it. A healthy service gets no finding.
+    """
     observed = rollout.observed
     if _lacks_only_tasks_of_down_nodes(rollout):
         message = f"tasks that were lost with a node are being replaced; {observed.progress.text}"
@@ -88,8 +92,8 @@ def report_health(rollout: ServiceRollout) -> None:
 def report_unbaked_candidates(rollout: ServiceRollout) -> None:
     """Report a candidate as rolling, not ``Synced``, until the service has baked on it.
 
-    A candidate that came with a deploy or with Swarm's rollback has no open rollout that would
-    report it, and ``report_health`` is not called during another update.
+    This is for a candidate that a deploy or Swarm's rollback put into the spec. Nothing else may
+    report it: it has no open rollout, and ``report_health`` is skipped while an update runs.
     """
     service, observed = rollout.service, rollout.observed
     if rollout.baked or service.update_would_rerun or not service.desired_tasks:
@@ -104,10 +108,10 @@ def report_unbaked_candidates(rollout: ServiceRollout) -> None:
 def report_crash_loop(rollout: ServiceRollout) -> None:
     """Report a crash loop that would otherwise look like a rollout in progress.
 
-    No version is blamed. A loop can go on without a verdict: an update with ``failure_action:
-    continue`` proceeds despite crashes, and a service that was scaled up may have no rollback
-    target. The `status` command also needs this report because, unlike the leading bridge, it has
-    not watched the tasks die.
+    This blames no version. It is needed because a loop can go on without a verdict: an update with
+    ``failure_action: continue`` proceeds despite crashes, and a service that was scaled up may have
+    no rollback target. The `status` command needs it too, because only the leading bridge has
+    watched the tasks die.
     """
     service, now = rollout.service, rollout.context.now
     if service.torn or service.update_would_rerun:
@@ -156,8 +160,8 @@ def _report_suspected_crash_loop(rollout: ServiceRollout) -> None:
 def report_swarm_gave_up(rollout: ServiceRollout) -> None:
     """Report a rollout that waits for a task which Swarm will not start.
 
-    Swarm's update skips a slot that has used up ``max_attempts`` if its last task had the same
-    spec.
+    That happens to a slot that has used up the restart policy's ``max_attempts``. If the slot's
+    last task already had the new spec, Swarm's update skips the slot and completes without it.
     """
     if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
         return
@@ -184,7 +188,11 @@ def _lacks_only_tasks_of_down_nodes(rollout: ServiceRollout) -> bool:
 
 
 def report_exited_service(rollout: ServiceRollout) -> None:
-    """Report a job whose latest run has failed, or a service that may be a stopped server."""
+    """Report a job whose latest run has failed, or another service whose tasks all exited with 0.
+
+    The second may be a finished job or a server that has stopped, so the advice is to set its
+    ``kind``.
+    """
     service = rollout.service
     if not service.is_job:
         message = "its tasks have exited with 0, and are not restarted"
@@ -200,7 +208,8 @@ def report_exited_service(rollout: ServiceRollout) -> None:
 def report_job_scaled_to_zero(rollout: ServiceRollout) -> None:
     """Report a job that is scaled to 0, with the advice on how to run it.
 
-    If somebody has started the job with `--force`, which runs nothing at 0, report it as unhealthy.
+    Report it as unhealthy if somebody has tried to start it with `docker service update --force`,
+    because that starts no task at 0 replicas.
     """
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.is_scalable):
@@ -267,7 +276,7 @@ def _secrets_that_may_cause_failure(rollout: ServiceRollout) -> set[str]:
 
 
 def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
-    """Return the names of the secrets that were rolled last; all, if none was ever rolled."""
+    """Return the names of the secrets in the service's latest rollout; all, if it never had one."""
     times = {}
     for version in rollout.versions:
         target = rollout.bindings[version.secret].target
@@ -292,9 +301,9 @@ def _message_suffix_if_version_unproven(rollout: ServiceRollout, version: Secret
 
 
 def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report a secret as not ``Synced`` while a task has another version than the spec.
+    """Report a secret as not ``Synced`` while some task lacks the version in the service's spec.
 
-    That happens without an open rollout if a deploy has brought the version.
+    This covers a version that came with a deploy, and so has no open rollout to report it.
     """
     service, name, version = rollout.service, binding.name, binding.current
     if version is None or service.update_would_rerun:
@@ -317,7 +326,7 @@ def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:
 
 
 def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report that the newest version is quarantined for a service."""
+    """Report it if the secret's newest version is quarantined for the service."""
     target, service = binding.target, rollout.service
     mark = target.mirrors[0].quarantine_for(service.id) if target.mirrors else None
     if mark is None:
@@ -390,9 +399,10 @@ def _report_operators_rollback(
 
 
 def _adoption_message(binding: Binding, mark: Quarantine) -> str:
-    """Return the message that names the version which a service still uses after an adoption.
+    """Return the message that says which older version a service still uses after an adoption.
 
-    The name comes from the spec, because an update may have changed the version since.
+    The version's name is read from the service's spec, and not from the quarantine ``mark``,
+    because the service may have been updated since the adoption.
     """
     current, service = binding.current, binding.service
     if current is None:
@@ -407,8 +417,8 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
 def _steps_to_leave_unused_version(binding: Binding, former: str) -> Steps:
     """Return the advice for a service that was rolled back to a version already declared unused.
 
-    ``former`` is that version's name. Its value may be revoked. Tasks can stay up on a revoked
-    value, so nothing else would warn of that.
+    ``former`` is that version's name. Since it was declared unused, its value may have been
+    revoked. Tasks can stay up on a revoked value, so this advice may be the only warning.
     """
     newest = binding.target.mirrors[0]
     if (
@@ -463,7 +473,10 @@ def _failure_message(
 
 
 def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
-    """Report that an operator's rollback failed, so that the service has another version now."""
+    """Report that the service failed on the version which an operator rolled back to.
+
+    Nothing is reported unless the service has since been moved to another version.
+    """
     target, current, service_id = binding.target, binding.current, rollout.service.id
     chosen = target.operator_rollback_target
     if chosen is None or current is None or chosen == current:

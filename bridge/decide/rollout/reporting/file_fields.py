@@ -72,10 +72,10 @@ def answer_file_field_requests(
 
 
 def _lacks_configured_file_fields(rollout: ServiceRollout, name: str) -> bool:
-    """Return whether a service other than a job has yet to get the configured file fields.
+    """Return whether the service has yet to get the configured file fields of the secret ``name``.
 
-    Also return True while its rollout of the secret ``name`` is open, because that may still be
-    rolled back.
+    That includes the time while the secret's rollout is open, because it may still be rolled back.
+    Return False for a job that an update would run again.
     """
     is_open = any(change.secret == name for change in rollout.status.changes)
     return (

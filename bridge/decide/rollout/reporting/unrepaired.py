@@ -25,7 +25,10 @@ _LIFTING_STEPS = {
 
 
 def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
-    """Hold an update that would keep a removed Docker secret: the engine would refuse it."""
+    """Hold the service's update if its spec would still refer to a removed Docker secret.
+
+    The engine would refuse that update.
+    """
     if not rollout.ready:
         return
     blocker = next(
@@ -123,9 +126,10 @@ def _report_failure_with_held_repair(
 
 
 def steps_to_lift_hold(hold: Hold) -> Steps:
-    """Return the advice that lifts a hold at once, for a service that is failing.
+    """Return the advice on how to end a hold at once, for a service that fails while it is held.
 
-    Return no steps if the hold's usual advice already does so, or if no command can.
+    Return no steps if the hold's usual advice is already the quickest way, or if no command can end
+    the hold.
     """
     if hold.reason not in _LIFTING_STEPS:
         return ()

@@ -37,10 +37,10 @@ _Labels = list[tuple[SecretVersion, str]]
 
 
 def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
-    """Return when the service went down, and the label writes that record its time without tasks.
+    """Return since when the service is down, and the writes of its ``no_task`` label.
 
-    The time is None if the service is not down, or has a running task again. The label is
-    ``no_task``.
+    That label records a period without a running task. The time is None if the service is not down,
+    or has a running task again.
     """
     stored = versions_with_service_label(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
@@ -57,7 +57,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
 
 
 def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels:
-    """Return the versions with the label ``prefix`` + service id, each with the label's value."""
+    """Return each version that has the label ``<prefix><service id>``, with that label's value."""
     label = prefix + rollout.service.id
     return [
         (version, version.read_from.labels[label])
@@ -96,8 +96,10 @@ def _current_period_without_task(
     """Return the service's present period without a running task; None if the service is up.
 
     ``gap`` is the period that was stored earlier, if any. ``runs_since`` is when the oldest running
-    task started, or None if no task runs. The service counts as down once a task has failed or its
-    start is late, and until a task has run for ``RECOVERY_PERIOD``.
+    task started, or None if no task runs.
+
+    The period is marked as down once a task has failed, or the start takes too long. It then goes
+    on until a task has run for ``RECOVERY_PERIOD``.
     """
     service, now = rollout.service, rollout.context.now
     if service.runs_to_completion or not service.desired_tasks or rollout.status.resting:
@@ -171,8 +173,8 @@ def _label_writes_for_period_without_task(
 ) -> Iterator[Annotate]:
     """Yield the label writes that record the service's period without a running task.
 
-    The ``no_task`` label goes on a version in the spec, because that version is not pruned. It is
-    dropped if there is no such period, or only a short start.
+    The ``no_task`` label goes on a version in the spec, because such a version is never pruned. The
+    label is dropped if ``gap`` is None, or if the service has only been starting for a few seconds.
     """
     service, versions = rollout.service, rollout.versions
     label = NO_TASK + service.id

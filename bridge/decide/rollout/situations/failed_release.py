@@ -25,9 +25,10 @@ from bridge.model.text.times import parse_seconds
 
 
 def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
-    """Return the service's latest release if it has failed; otherwise None.
+    """Return the service's latest deploy if its new tasks fail while old ones run; else None.
 
-    An update that Swarm paused only for a lost node, or for a worker's normal exit, has not failed.
+    Swarm may also pause an update because a node was lost, or because a worker exited normally.
+    That does not count as a failure.
     """
     service, observed = rollout.service, rollout.observed
     release = failed_release(service, rollout.context.swarm, rollout.context.now)
@@ -38,7 +39,10 @@ def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
 
 
 def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hold | None:
-    """Hold a change while a release fails, and tasks of the former one still run."""
+    """Hold a change while somebody's deploy is failing, and the tasks from before it still run.
+
+    Any update would resume that deploy, and replace the tasks that still work.
+    """
     release = failed_release_of(rollout)
     if (
         release is None
@@ -68,8 +72,8 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
 def _would_keep_a_working_task(rollout: ServiceRollout, release: FailedRelease) -> bool:
     """Return whether a working task would be left even if the next update failed.
 
-    The working tasks must outnumber both the missing tasks and the tasks that Swarm updates at
-    once.
+    There must be more working tasks than missing ones. There must also be more working tasks than
+    ``update_config.parallelism``, the number that Swarm replaces at once.
     """
     steady = rollout.history.steady_tasks(rollout.context.now)
     working = len({task.slot_key for task in (*release.former, *steady)})
@@ -78,9 +82,9 @@ def _would_keep_a_working_task(rollout: ServiceRollout, release: FailedRelease) 
 
 
 def _has_retry_request(rollout: ServiceRollout) -> bool:
-    """Return whether an operator ran `retry` for any of the service's secrets since its update.
+    """Return whether an operator has run `retry` since the service's latest update.
 
-    One request is enough, because all secrets share the next update.
+    A request for any one of its secrets is enough, because all secrets share the next update.
     """
     updated_at = rollout.service.update_started or rollout.service.written
     for binding in rollout.bindings.values():
@@ -98,10 +102,10 @@ def _has_retry_request(rollout: ServiceRollout) -> bool:
 def _may_release_fail_because_of_secret(
     rollout: ServiceRollout, release: FailedRelease, binding: Binding
 ) -> bool:
-    """Return whether this secret, rather than the release, may be why the new tasks fail.
+    """Return whether this secret, rather than the new image or settings, may make new tasks fail.
 
-    That is so if the spec has no version of the secret, or if only the new tasks have an unproven
-    version.
+    That is so if the spec has no version of the secret, since the new image may need it. It is also
+    so if the failing new tasks have an unproven version that the working old tasks lack.
     """
     version = binding.current
     if version is None:
@@ -115,10 +119,11 @@ def _may_release_fail_because_of_secret(
 
 
 def _steps_for_failed_release(rollout: ServiceRollout) -> Steps:
-    """Return special advice for a failed release that `docker service rollback` cannot undo.
+    """Return the advice for a failed deploy that `docker service rollback` can no longer undo.
 
-    That command would restore the failed release, so the advice leaves it out. If the command does
-    help, return no steps, so that the usual advice applies.
+    If the service was updated or scaled after the deploy, its previous spec has the failed image
+    and settings too. The advice then leaves that command out. If the command still helps, return no
+    steps, so that the usual advice applies.
     """
     service = rollout.service
     is_resumed = any(change.matches_task_template(service) for change in rollout.status.changes)

@@ -123,7 +123,7 @@ def _why_job_is_held(service: Service) -> tuple[str, Steps]:
 
 
 def _steps_to_finish_rotation_of_held_job(service: Service, binding: Binding) -> Steps:
-    """Return the advice that lets this one rotation finish although the job is held."""
+    """Return the advice on how to finish the present rotation by hand for a job that is held."""
     if not service.is_job or service.always_restarts:
         return ()
     steps: list[Step] = []
@@ -182,13 +182,14 @@ def steps_to_run_job(job: Service, swarm: SwarmView) -> Steps:
 def _has_max_concurrent_of_zero(job: Service) -> bool:
     """Return whether the job has a ``MaxConcurrent`` of 0, but still has completions to reach.
 
-    Release 0.2.0 scaled jobs to 0 that way, and no Docker command undoes it.
+    The bridge's version 0.2.0 scaled jobs to 0 that way. No Docker command undoes it, so the job
+    must be deployed or created again.
     """
     return job.completions > 0 and not job.desired_tasks
 
 
 def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
-    """Return the job's count before the bridge scaled it to 0.
+    """Return how many replicas the job had before the bridge scaled it to 0.
 
     Return 0 if the bridge has not scaled the job, or if it has been scaled up since.
     """
@@ -199,10 +200,11 @@ def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
 
 
 def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
-    """Yield the id of each job that may be scaled to 0, and when it or its tasks last changed.
+    """Yield the id and time of last change for each job that the bridge may scale to 0.
 
-    The times are by the engine's clock. The bridge remembers them between cycles, because it
-    updates a job only after the job has been quiet for a moment.
+    A change to one of its tasks counts too. The times are by the engine's clock. The bridge
+    remembers them between cycles, because it updates a job only once nothing has changed for
+    ``JOB_QUIET_PERIOD`` seconds.
     """
     for service in swarm.services:
         if service.scales_to_zero:

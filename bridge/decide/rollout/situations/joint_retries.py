@@ -16,7 +16,7 @@ from bridge.model.stored.marks import QuarantineCause
 
 
 def with_secrets_retried_together(names: set[str], rollout: ServiceRollout) -> set[str]:
-    """Return ``names`` plus the secrets that one `retry` command named together with them."""
+    """Return the secrets in ``names``, plus all that an operator named in the same `retry`."""
     requests = {_secrets_in_same_retry_request(rollout.bindings[name]) for name in names} - {()}
     return names | {
         name
@@ -34,9 +34,10 @@ def _secrets_in_same_retry_request(binding: Binding) -> tuple[str, ...]:
 
 
 def hold_to_retry_secrets_together(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold a retried change while another secret of the same `retry` command is held.
+    """Hold the retry of a secret while another secret named in the same `retry` command is held.
 
-    Without the other secret's version, the change would fail again.
+    The versions may work only together, like a certificate and its key. Sent alone, the change
+    would fail again.
     """
     ready = {binding.name for binding in rollout.ready}
     for binding in rollout.ready:

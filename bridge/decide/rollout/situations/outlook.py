@@ -20,7 +20,7 @@ _RANKS_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
 
 
 class RolloutOutlook(Enum):
-    """Whether one secret's rollout to one service is at rest, advancing, or stuck."""
+    """Whether a secret's rollout to a service has nothing to do, is advancing, or is stuck."""
 
     AT_REST = auto()
     ADVANCING = auto()
@@ -28,9 +28,9 @@ class RolloutOutlook(Enum):
 
 
 def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
-    """Return whether a secret's rollout to the service is at rest, advancing, or stuck.
+    """Return whether a secret's rollout to the service has nothing to do, advances, or is stuck.
 
-    The answer rests on the findings that this cycle has added so far.
+    The answer is derived from the findings that this cycle has added so far.
     """
     findings = [
         each for each in rollout.findings[secret] if each.rank not in _RANKS_WITHOUT_VERDICT

@@ -40,10 +40,11 @@ def time_last_up_before_update(version: SecretVersion, service_id: str) -> float
 
 
 def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
-    """Return the label to write before an update, which says that the service was up.
+    """Return the ``WAS_UP`` label, which records that the service was up just before its update.
 
-    If the service is not up, carry over the label of the earlier update with which its outage
-    began. Without that label, or for a job or a service at 0 replicas, return an empty dict.
+    If the service is already down, an earlier update may have taken it down. Return a copy of that
+    update's label then. Return an empty dict if there is no label to copy, or if the service is a
+    job or has 0 replicas.
     """
     service = rollout.service
     if service.runs_to_completion or not service.desired_tasks:
@@ -60,9 +61,9 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
 
 
 def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
-    """Note in the service's status if it went down with an update by the bridge.
+    """Note in the service's status whether its outage began with one of the bridge's updates.
 
-    ``status.down_after`` then names the secrets of that update. Once the service has stayed up
+    If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
     again, drop the labels that say it was up before the update.
     """
     labels = versions_with_service_label(rollout, WAS_UP)
@@ -97,10 +98,10 @@ def _is_down_since_update(
 def _preserve_evidence_that_service_was_up(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
-    """Keep the evidence that the service was up before its update, when Swarm has rolled it back.
+    """Copy the ``WAS_UP`` label to the credentials that the service has after Swarm's rollback.
 
-    That evidence is the ``WAS_UP`` label on the failed credential, which is soon pruned. So copy
-    the label to the credentials that the service has now.
+    The label records that the service was up before the bridge's update. It is on the credential
+    that failed, which will soon be pruned.
     """
     if rollout.ready or rollout.notes:
         return
@@ -134,7 +135,11 @@ def _drop_labels_once_service_recovers(
 
 
 def _is_up(rollout: ServiceRollout) -> bool:
-    """Return whether all desired tasks run, on any version, and none is between two crashes."""
+    """Return whether all desired tasks are running, on whichever version.
+
+    A task that replaces a failed one counts only once it has stayed up, since it may be about to
+    crash too.
+    """
     since = rollout.context.now - rollout.history.seconds_until_task_is_steady
     up = rollout.status.resting
     for slot in rollout.history.slots:

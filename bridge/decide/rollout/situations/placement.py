@@ -37,6 +37,11 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
 
 
 def _is_routine_change(binding: Binding) -> bool:
+    """Return whether the change is an ordinary rotation, which can wait.
+
+    A rollback cannot wait. Nor can a change for a broken spec, or for an expiring or invalid
+    credential.
+    """
     return not (
         binding.is_rollback
         or binding.is_expiring
@@ -86,21 +91,24 @@ def has_no_node_to_try_version_on(rollout: ServiceRollout, version: SecretVersio
 
 
 def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    """Return whether no node lets the service try a version, and it has never baked on it."""
+    """Return whether the service has never baked on a version, and has no node to try it on."""
     return not version.has_baked(rollout.service.id) and has_no_node_to_try_version_on(
         rollout, version
     )
 
 
 def report_unplaced_tasks(rollout: ServiceRollout) -> None:
-    """Report the tasks that Swarm does not place, or does not replace."""
+    """Report a service whose tasks no node can take, or that has old tasks on paused nodes."""
     _report_down_for_lack_of_node(rollout)
     if rollout.service.kind == ServiceMode.GLOBAL:
         _hold_for_paused_nodes(rollout)
 
 
 def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
-    """Hold each secret whose version cannot reach a global service's task on a paused node."""
+    """Add a hold if a global service still runs an old version of a secret on a paused node.
+
+    No update replaces a task on a paused node. Swarm does so only once the node is active again.
+    """
     service = rollout.service
     for binding in rollout.bindings.values():
         version = binding.current

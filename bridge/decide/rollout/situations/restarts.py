@@ -28,10 +28,10 @@ _QUIET_INTERVALS = 3
 
 
 def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None:
-    """Detect a crash loop that Swarm's task history is too short to show, and return its end.
+    """Return when a crash loop that Swarm's short task history hides will count as over.
 
-    Two restarts in one slot count as a loop; the earlier restart comes from a label. The result is
-    the time at which the loop counts as over, or None if there is no loop.
+    Two restarts in one slot count as a loop. The history no longer shows the earlier restart, so
+    its time is read from a label. Return None if there is no such loop.
     """
     if not any(rollout.history.restarts_of_forgotten_tasks(rollout.context.now)):
         return None
@@ -45,7 +45,7 @@ def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None
 
 
 def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Store in a label each service's new restarts that left no trace in the task history."""
+    """Yield label writes that record task restarts which Swarm's task history is too short for."""
     for rollout in rollouts:
         service = rollout.service
         if service.torn or not any(
@@ -63,7 +63,11 @@ def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
 
 
 def record_uptimes(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Store a server's uptime in a label, before restarts push it out of the task history."""
+    """Yield label writes that record how long a server's tasks have stayed up.
+
+    That shows later that the service is no worker, even after restarts have pushed those tasks out
+    of Swarm's task history.
+    """
     for rollout in rollouts:
         service = rollout.service
         if service.torn or rollout.ready or rollout.status.changes:
