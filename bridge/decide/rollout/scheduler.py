@@ -84,7 +84,9 @@ def _service_ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout])
 
 
 def _needs_repair(rollout: ServiceRollout) -> bool:
-    """Return whether the service's next update is a repair, which waits only for other repairs.
+    """Return whether the service's next update is queued as a repair.
+
+    When ``max_in_flight`` is applied to a repair, only the other repairs are counted.
 
     Any update is a repair if the service's tasks fail in every slot. So is an update that rolls
     back, mends a broken spec, retries a version that may end an outage, or replaces an invalid or

@@ -101,9 +101,11 @@ def _due_changes(rollout: ServiceRollout) -> list[Binding]:
 def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Count the services that are due for a new version whose rollout nobody has approved.
 
-    If there are more than ``max_services``, they all wait for approval. Also set
-    ``counts_towards_limits`` on each of them. A job that an update would run again is not counted.
-    Return 0 if ``max_services`` is not set.
+    If there are more than ``max_services``, they wait for approval unless their change is urgent.
+    A version whose rollout has begun is not counted, nor is a job that an update would run again.
+
+    Also set ``counts_towards_limits`` on each counted service. Return 0 if ``max_services`` is not
+    set.
     """
     if context.desired.max_services is None:
         return 0

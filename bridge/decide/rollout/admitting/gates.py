@@ -248,7 +248,8 @@ def _hold_until_verdict_on_other_service(case: AdmissionInput, binding: Binding)
 def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold the change to a version that is a suspect in another service's failure.
 
-    The hold lasts until that other service has tried the version alone.
+    The hold lasts until that other service has tried the version alone. There is no hold if that
+    service cannot make the try, or if the change is urgent.
     """
     version = binding.candidate
     if version is None or binding.alone or is_exempt_from(Gate.SUSPECT_ELSEWHERE, binding):
@@ -285,10 +286,10 @@ def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold 
 def _services_that_may_delay_version(
     case: AdmissionInput, version: SecretVersion
 ) -> list[ServiceRollout]:
-    """Return the services that must be up before healthy services get this version.
+    """Return the services that may keep this version from healthy services by not coming up.
 
     While the version has baked nowhere, return every service that its labels mention. The caller
-    checks which of them are down.
+    checks which of them cannot come up on it.
 
     Once it has baked somewhere, return only the services that fail on both this version and their
     former one. A single such service may be broken for a reason of its own, so it is returned for

@@ -176,7 +176,8 @@ def _hold_others_for_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
 def _has_stayed_up_after_rollback(rollout: ServiceRollout) -> bool:
     """Return whether all tasks have stayed up since the bridge rolled the service back.
 
-    That counts even if Swarm has paused the update that carries the rollback.
+    That counts even if Swarm has paused the update that carries the rollback. Without any open
+    rollout, it is enough that the tasks have stayed up.
     """
     if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
         return False  # Swarm may have forgotten the crash for which it has just paused
@@ -248,7 +249,7 @@ def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
 
 
 def _hold_if_rollback_target_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
-    """Hold a rollback while it is unclear whether Vault has revoked the credential to return to.
+    """Hold a rollback while it is unclear whether the credential to return to is lost.
 
     One lookup in Vault has suggested that the credential's lease is gone. The service's whole
     update is held until a second lookup confirms or refutes that.
@@ -277,7 +278,7 @@ def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the service's update briefly if a further change is about to be ready for it.
 
     One update can then carry both. The further change may be a version that is being created, the
-    replacement of a credential that seems revoked, or the result of an operator's request.
+    replacement of a credential that may be lost, or the result of an operator's request.
     """
     rollout = case.rollout
     if rollout.rolls_back:

@@ -43,7 +43,7 @@ service's start.
 def quarantine_on_first_task_failure(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
-    """Quarantine a candidate that a service got without a watched rollout, if tasks fail on it.
+    """Quarantine a candidate from a deploy or a scale-up, if a service's first tasks on it fail.
 
     The service got the candidate either from a deploy, or while it was scaled to 0. So no rollout
     has tried the version on its tasks. Nothing is quarantined if the service has no rollback
@@ -88,8 +88,9 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
 def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether this module should judge a version in the service's spec now.
 
-    The version must be a candidate that is not quarantined for the service. No ordinary rollout may
-    be open, and no invalid credential may explain a crash.
+    The version must be a candidate that is not quarantined for the service, and its value must
+    differ from that of the working version before it. Return False while the service has an open
+    rollout that began with running tasks, or a credential that may be invalid.
     """
     service = rollout.service
     if version.is_rollout_complete or version.is_quarantined_for(service.id) or service.torn:

@@ -64,8 +64,8 @@ class Binding:
         swap: The change to make to the spec's secret references; None if no change is needed or
             possible.
         hold: The reason why a needed change is impossible, if any.
-        back: The reason for a rollback; empty if none is due. Read ``is_rollback`` or
-            ``rollback_reason`` instead.
+        back: The reason for a rollback; empty if none is due. The field keeps its released name;
+            read ``is_rollback`` or ``rollback_reason`` instead.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that a plain file will replace a templated Docker secret; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
@@ -146,7 +146,7 @@ class Binding:
 
     @property
     def credential_may_be_lost(self) -> bool:
-        """Whether one lookup in Vault suggests that the credential in the spec has been revoked.
+        """Whether one lookup in Vault suggests that the credential in the spec is lost.
 
         A second lookup confirms or refutes that within seconds.
         """
@@ -472,9 +472,9 @@ def _should_keep_current_version(
 
     It keeps ``current`` while that is a suspect which is being tried alone.
 
-    It also keeps ``current`` in this case: v3 was adopted while the service had v1, so v3 is set
-    aside for the service, and ``wanted`` is v2. An update would only exchange one outdated version
-    for another.
+    It also keeps ``current`` if an adoption has set aside a version newer than ``wanted`` for this
+    service. Say that v3 is set aside in that way, ``wanted`` is v2, and the service has v1. An
+    update would only exchange one outdated version for another.
     """
     if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
         return True  # any write would replace the suspect's one try
@@ -585,7 +585,8 @@ def _must_not_move_to_version(binding: Binding, wanted: SecretVersion) -> bool:
 
     It must keep a suspect until that has its verdict. It must also keep its version if ``wanted``
     is older, as after a restore of Vault, because an older value may have been revoked long ago.
-    Only a rollback takes a service to an older version.
+    A service goes to an older version only by a rollback, or if its spec names a removed Docker
+    secret.
     """
     current = binding.current
     if current and current in binding.target.mirrors:

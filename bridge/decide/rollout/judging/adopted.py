@@ -16,11 +16,12 @@ from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 
 
 def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
-    """Lift the quarantine of an adopted version once the service runs on that version anyway.
+    """Lift a quarantine that an adoption has set, once the service runs on that version anyway.
 
-    An adoption sets the version aside for services that had an older one, so that adopting restarts
-    no task. A later deploy may still give them the version. The quarantine is lifted when their
-    tasks have stayed up on it, or when the next rollout needs it as a rollback target.
+    If a service uses an older Docker secret when that is adopted, the newer versions are set aside
+    for the service, so that no task is restarted. A later deploy may still give it one of them.
+    That version's quarantine is lifted when the tasks have stayed up on it, or when the next
+    rollout needs it as a rollback target.
     """
     service = rollout.service
     for binding in rollout.bindings.values():

@@ -497,7 +497,7 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
 
 
 def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
-    """Return a hash of everything that may decide whether the service's tasks can start.
+    """Return a hash of the known conditions that affect whether the service's tasks can start.
 
     It covers the nodes, the service's spec, and its entries in the configuration. If the hash
     changes, tasks that could not start may now be able to, so their rollout is retried sooner.
