@@ -67,7 +67,8 @@ class _ServiceSecret:
     Attributes:
         target: The secret and its versions; ``mirrors[0]`` is the newest.
         binding: The secret's files in the service's spec, and the update that they need.
-        hand_made: The Docker secrets from before the bridge, which a stack's file may still name.
+        hand_made: The ids of the hand-made Docker secrets, which a stack file may still name; by
+            name.
     """
 
     service: Service
@@ -108,9 +109,9 @@ def plan_stale_deploy_reports(
 def _drop_labels_of_former_users(
     target: SecretTarget, services: RolloutDecision, context: Context
 ) -> Iterator[Annotate]:
-    """Yield the writes that drop the stale-deploy labels of services without the secret.
+    """Yield the writes that drop the records of stale deploys for services that gave up a secret.
 
-    Otherwise the old warning would return if such a service got the secret again.
+    Otherwise the warning about the old deploy would return if such a service got the secret again.
     """
     recorded_ids = {service_id for version in target.all_versions for service_id in version.deploys}
     if not recorded_ids:
@@ -165,7 +166,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
 
 
 def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether a service is off the newest version because of a stale deploy."""
+    """Return whether a service has yet to get the newest version back after a stale deploy."""
     newest = case.target.mirrors[0]
     if newest.created >= deploy.started:
         return False  # a later rotation rolls the service anyway
@@ -174,7 +175,7 @@ def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
 
 
 def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether a stale deploy can be forgotten, since a later, correct one has finished."""
+    """Return whether a later, correct deploy has finished, so that a stale one can be forgotten."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
@@ -210,6 +211,9 @@ def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iter
 
     Otherwise the warning about that deploy would return when the next rotation moves the service
     off the alias.
+
+    Args:
+        outcome: The end of the logged sentence "a later deploy of SERVICE ...".
     """
     why = f"a later deploy of {service.name} {outcome}"
     for version in target.all_versions:
@@ -219,10 +223,10 @@ def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iter
 
 
 def _was_stale_deploy_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
-    """Return whether the operator seems to have followed the advice about a stale deploy.
+    """Return whether the operator seems to have fixed the cause of a stale deploy, as advised.
 
-    After a deploy that named a retired version, the secret must have gained an alias. After a
-    deploy that lacked the secret, a later deploy must have named the alias.
+    If the deploy named a retired version, the fix is to configure an alias for the secret. If the
+    deploy lacked the secret, the fix is a later deploy that names the alias.
     """
     if not deploy.named:
         return _was_deployed_on_alias(case)
@@ -237,7 +241,7 @@ def _find_stale_use(case: _ServiceSecret) -> RetiredVersionUse | None:
 
 
 def _deploy_that_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
-    """Return the deploy that took one of the secret's files from a service; None if none did."""
+    """Return the deploy that removed one of a secret's files from a service's spec; or None."""
     service, binding = case.service, case.binding
     if binding.is_rollback or not binding.swap:
         return None
@@ -257,7 +261,13 @@ def _recorded_stale_deploy(case: _ServiceSecret) -> StaleDeploy | None:
 def _latest_stale_deploy(
     case: _ServiceSecret, stored: StaleDeploy | None
 ) -> tuple[StaleDeploy | None, Annotate | None]:
-    """Return the latest stale deploy, and the action that records it if it is new."""
+    """Return a service's latest stale deploy, and the label write that records it.
+
+    The deploy is None if there was none. The write is None if there is nothing new to record.
+
+    Args:
+        stored: The stale deploy that a label already records, if any.
+    """
     service = case.service
     if stored and is_rolled_back_by_swarm(service) and stored.started == service.update_started:
         if stored.rolled_back:
@@ -291,10 +301,14 @@ def _latest_stale_deploy(
 
 
 def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
-    """Return whether a service got a retired version from a new deploy, not the recorded one.
+    """Return whether a service's use of a retired version comes from a new stale deploy.
 
-    A later deploy of the same version counts as new only if a rollback or a repair is involved, or
-    the warning about the recorded one has expired.
+    It must have begun after ``stored``, the deploy that is already recorded. If both name the same
+    version, one of these must also be true:
+
+    - Swarm has rolled back one of the two deploys.
+    - The bridge has repaired the service since the recorded deploy.
+    - The warning about the recorded deploy has expired.
     """
     if use.started <= stored.started:
         return False
@@ -309,6 +323,7 @@ def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: Sta
 
 
 def _follows_a_rollback(case: _ServiceSecret, stored: StaleDeploy | None) -> bool:
+    """Return whether Swarm rolled back the recorded stale deploy, and no rollout has followed."""
     _, rolled_at = last_rollout_version_and_time(case.service, case.target)
     return stored is not None and stored.rolled_back and rolled_at < parse_seconds(stored.at)
 

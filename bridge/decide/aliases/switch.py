@@ -52,7 +52,7 @@ from bridge.model.versions.labels import ALIASED
 def plan_alias_switches(
     targets: Sequence[SecretTarget], services: RolloutDecision, context: Context
 ) -> Decision:
-    """Return the switches that are due, with a hold for each secret whose aliases are behind."""
+    """Return the alias switches to do now, and a hold for each secret whose switch has to wait."""
     actions = (action for chain in services.decision.chains for action in chain)
     # Waking an updater replaces the previous spec too, so the switch need not write that label.
     updated = {a.service_id for a in actions if isinstance(a, RollService | WakeUpdater)}
@@ -80,9 +80,9 @@ def plan_alias_switches(
 
 
 def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
-    """Return the aliases that hold a version, but that the version's label does not list yet.
+    """Return the aliases that hold a version, but are missing from its label that lists them.
 
-    The result maps each alias's id to its file.
+    The result maps each alias's id to the name of its file.
     """
     return {
         alias.id: alias.file
@@ -93,11 +93,11 @@ def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, s
 
 
 def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Yield the writes that list, in each version's label, the aliases that hold the version.
+    """Yield the writes that add missing aliases to the label in which a version lists its aliases.
 
-    An alias may be unlisted after an upgrade of the bridge, or an interrupted switch. The list
-    matters because a clean-up may remove an alias while tasks still have it. The label then shows
-    which version those tasks have.
+    A clean-up of the swarm may remove an alias while tasks still have it. The label then shows
+    which version those tasks have. An alias may be missing from it after an upgrade of the bridge,
+    or after an interrupted switch.
     """
     for version in target.all_versions:
         if unrecorded := _unrecorded_aliases(version, context.swarm):
@@ -107,7 +107,10 @@ def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator
 
 
 def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> Iterator[Hold]:
-    """Yield a hold if deploys keep interrupting a rollout before it can be verified."""
+    """Yield a hold for each service whose rollout keeps being interrupted by deploys.
+
+    Each deploy moves the service back to the alias before it has proved the newest version.
+    """
     newest = target.mirrors[0] if target.mirrors else None
     for (service_id, version_id), trial in context.memory.trials.items():
         service = context.swarm.service_by_id.get(service_id)
@@ -130,7 +133,10 @@ def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> I
 def _outdated_alias_hold(
     target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
-    """Return the hold of an alias that lacks the newest version, although no switch is due."""
+    """Return the hold that says why a secret's aliases do not have the newest version; or None.
+
+    This is for aliases that are not due to be switched, as while that version is not good yet.
+    """
     if hold := _hold_until_version_is_good(target, aliases, services, context):
         return hold
     return (
@@ -141,7 +147,10 @@ def _outdated_alias_hold(
 def _hold_until_version_is_good(
     target: SecretTarget, aliases: AliasState, services: RolloutDecision, context: Context
 ) -> Hold | None:
-    """Return the hold of an alias that waits only for the newest version to become good."""
+    """Return a hold if the aliases will get the newest version as soon as it is good; or None.
+
+    All services must have that version already.
+    """
     name = target.secret.name
     if aliases.held is None or not target.mirrors or target.hold or target.create:
         return None
@@ -164,9 +173,10 @@ def _hold_until_version_is_good(
 
 
 def _quarantined_version_hold(target: SecretTarget, aliases: AliasState) -> Hold | None:
-    """Return a hold if the aliases lack the newest version because it is quarantined for all.
+    """Return a hold if the aliases lack the newest version because that is quarantined.
 
-    This is for a secret without services, where no service's hold reports the quarantine.
+    Only a quarantine for all services counts. The hold is needed for a secret that no service uses,
+    since a service's hold would otherwise report the quarantine.
     """
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest == aliases.held or target.create:
@@ -181,7 +191,7 @@ def _quarantined_version_hold(target: SecretTarget, aliases: AliasState) -> Hold
 
 
 class _AliasSwitch:
-    """The switch of one secret's aliases to a version."""
+    """The checks and the action for switching one secret's aliases to a version."""
 
     def __init__(
         self,
@@ -200,9 +210,10 @@ class _AliasSwitch:
         self._outdated_alias_ids = frozenset(alias.id for alias in aliases.outdated)
 
     def decide(self, updated: set[str]) -> Decision:
-        """Return the switch, or the hold that delays it.
+        """Return the action that switches the aliases, or the hold that says why the switch waits.
 
-        ``updated`` has the ids of the services that are updated in this cycle.
+        Args:
+            updated: Ids of the services that the bridge updates in this cycle.
         """
         hold = (
             self._missing_value_hold()
@@ -234,9 +245,10 @@ class _AliasSwitch:
         return None
 
     def _pause_or_window_hold(self) -> Hold | None:
-        """Return a hold if a pause or a closed window delays the switch.
+        """Return a hold if a pause or a closed rollout window delays the switch.
 
-        A switch obeys both, since the next deploy gives services the alias's value.
+        Both apply to a switch as they do to a rollout, since the next deploy gives services the
+        alias's new value.
         """
         is_first = len(self._target.all_versions) == 1
         if self._aliases.urgent and (self._version.is_rollout_complete or is_first):
@@ -312,11 +324,11 @@ class _AliasSwitch:
         return failed_release(service, self._swarm, self._context.now) is not None
 
     def _hold_if_tasks_have_adopted_alias(self) -> Hold | None:
-        """Return a hold if tasks still have an alias that was adopted from a hand-made secret.
+        """Return a hold if tasks still have a hand-made Docker secret that was adopted as an alias.
 
         The switch removes that Docker secret, and then nothing would show that those tasks still
-        use its value. If the new version is already good, the switch waits only for tasks on a node
-        that is down.
+        use its value. Once the new version is good, only tasks on a node that is down still delay
+        the switch.
         """
         for alias in self._aliases.outdated:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
@@ -337,10 +349,11 @@ class _AliasSwitch:
         return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
 
     def _services_with_alias_in_previous_spec(self) -> list[Service]:
-        """Return the services that Swarm would roll back to a spec with an outdated alias.
+        """Return the services whose previous spec names an alias that the switch will remove.
 
-        The switch writes a label to each of them, which makes Swarm replace that previous spec.
-        Services that such a write would disturb are left out.
+        A rollback to that spec would fail afterwards. So the switch writes a label to each of these
+        services, which makes Swarm overwrite the previous spec. A service is left out if that write
+        would disturb its tasks.
         """
         by_id: dict[str, Service] = {}
         for alias_id in sorted(self._outdated_alias_ids):
@@ -349,10 +362,10 @@ class _AliasSwitch:
         return [service for service in by_id.values() if _is_safe_to_label(service, self._swarm)]
 
     def _is_in_unrelated_update(self, service: Service) -> bool:
-        """Return whether a service is in an update other than the bridge's rollout of this version.
+        """Return whether a service is in an update other than the rollout of the new version.
 
-        The switch must wait for that update. It overwrites the service's previous spec, and Swarm
-        could then no longer roll the update back.
+        The switch must wait for that update. The switch overwrites the service's previous spec, so
+        Swarm could no longer roll the update back.
         """
         rollout = self._rollouts.get(service.id)
         changes = rollout.status.changes if rollout else ()
@@ -367,9 +380,10 @@ class _AliasSwitch:
         return rollout is not None and rollout.update_overdue_at <= self._context.now
 
     def _recreate_missing_aliases(self) -> Decision:
-        """Recreate the aliases that an interrupted switch removed, while the switch is held.
+        """Plan to recreate the aliases that an interrupted switch has removed.
 
-        They get the version that the remaining aliases hold.
+        This is for a switch that cannot continue now. The missing aliases get the version that the
+        secret's remaining aliases still hold.
         """
         held = self._aliases.held
         if not self._aliases.missing or held is None or held == self._version:
@@ -424,10 +438,11 @@ class _AliasSwitch:
 
 
 def _is_safe_to_label(service: Service, swarm: SwarmView) -> bool:
-    """Return whether writing a label to a service leaves its tasks undisturbed.
+    """Return whether the bridge can write a label to a service without disturbing its tasks.
 
-    The write must not run a job again, or upset tasks that wait for a node or a health check. A
-    service in one of Swarm's job modes is never labelled.
+    Such a write is a service update. It could run a job again, or disturb tasks that are waiting
+    for a node or a health check. For a service in one of Swarm's job modes, the result is always
+    False.
     """
     if swarm.is_unplaced(service):
         return False  # after that write, Swarm would never place the tasks that wait for a node
@@ -444,7 +459,7 @@ def _service_names(services: Sequence[Service]) -> str:
 
 
 def _turn_adopted_into_alias(target: SecretTarget, context: Context) -> Iterator[Annotate]:
-    """Turn an adopted version that has an alias's name into that alias."""
+    """Yield the write that labels an adopted version as an alias, if it has that alias's name."""
     names = {name for _, name in target.secret.aliases}
     for version in target.all_versions:
         if version.docker_name in names and version.id not in context.swarm.alias_by_id:
@@ -456,8 +471,8 @@ def _turn_adopted_into_alias(target: SecretTarget, context: Context) -> Iterator
 def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context) -> Iterator[Hold]:
     """Yield a warning for each Docker secret that looks like an alias, but is never switched.
 
-    It is either an alias that is no longer configured, or another Docker secret with an alias's
-    name.
+    There are two kinds: a former alias that is no longer configured, and a foreign Docker secret
+    that occupies the name of a configured alias.
     """
     swarm = context.swarm
     for target in targets:

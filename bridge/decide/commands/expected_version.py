@@ -32,8 +32,8 @@ class ExpectedVersion:
     Attributes:
         created: The version's ``created_time`` in Vault, or ``NEXT_GENERATION`` for a credential
             that is not issued yet.
-        is_named: Whether the command chose this version, as `rollback` and `approve` do, so that
-            services must end up on it. Otherwise it only has to be mirrored, and the command
+        is_named: Whether services must end up on exactly this version, as after `rollback` and
+            `approve`. If False, the command only waits until the version is mirrored, and then
             reports on the secret's newest version.
     """
 
@@ -43,11 +43,11 @@ class ExpectedVersion:
     is_named: bool = True
 
     def is_newer_than_all(self, versions: Sequence[SecretVersion]) -> bool:
-        """Return whether this version is newer than all mirrored versions, so not mirrored yet."""
+        """Return whether this version is not mirrored yet: it is newer than all of ``versions``."""
         return is_newer_than_mirrored(self.version, self.created, versions)
 
     def why_unusable(self, swarm: SwarmView, vault_errors: VaultErrors) -> str | None:
-        """Return why the leader does not mirror this version; None while it still may."""
+        """Return why the leader refuses to mirror this version; None if it has not refused."""
         verdict = swarm.verdicts.get(self.secret)
         if verdict and is_damage_approved(verdict, self.secret, (), swarm):
             verdict = None
@@ -63,7 +63,8 @@ class ExpectedVersion:
     def mismatch_messages(self, plan: Plan) -> list[str]:
         """Return a message for each service that has a version other than the expected one.
 
-        The list is empty unless the command chose that version, as `rollback` and `approve` do.
+        Only commands that choose a version, such as `rollback` and `approve`, are checked. For
+        other commands the list is empty.
         """
         condition = next((c for c in plan.conditions if c.name == self.secret), None)
         if not self.is_named:

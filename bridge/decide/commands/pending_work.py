@@ -28,15 +28,16 @@ class PendingWork:
     """The work that an operator's command is still waiting for.
 
     Attributes:
-        text: A description of all of it.
-        parts: The individual items; progress is worth reporting when a new one appears.
+        text: A description of all that work, for the operator.
+        parts: The separate things awaited, such as service names. The command reports progress when
+            a new one appears.
     """
 
     text: str
     parts: frozenset[str]
 
     def with_delay_reason(self, why: str) -> PendingWork:
-        """Return a copy that includes the cause of the delay, if one is known."""
+        """Return this work with the cause of its delay added; unchanged if ``why`` is empty."""
         return PendingWork(f"{self.text}: {why}", self.parts | {why}) if why else self
 
     held_up_by = with_delay_reason  # released name
@@ -46,7 +47,9 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
     """Return what a command still waits for; None once its request and rollouts are finished.
 
     Args:
-        name: The secret; empty for all. The rollouts of other secrets are not awaited (I8).
+        name: The secret's name; empty for all secrets. Rollouts of other secrets are not awaited,
+            since one secret must not hold up another (I8).
+        request: The command's request; None once the leader has carried it out.
     """
     if request is not None:
         return _pending_work_from_text(f"the bridge to carry out `{request.do}`")
@@ -66,17 +69,17 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
 
 
 def secrets_awaiting_update_or_quarantine(plan: Plan) -> frozenset[str]:
-    """Return the secrets for which a quarantine or a service update is planned or queued.
+    """Return the names of the secrets with a planned quarantine, or a planned or queued rollout.
 
-    The status of such a secret may show only a failure, although a rollback is about to follow. So
-    a command must not take that status as final, however long the next cycle takes.
+    The status of such a secret may show only a failure, although a rollback is about to follow. A
+    command must therefore keep waiting, however long the next cycle takes.
     """
     queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
     return frozenset((*_secrets_about_to_roll(plan), *queued))
 
 
 def _update_affects_secret(name: str, service: ServiceCondition, plan: Plan) -> bool:
-    """Return whether a service is in an update that may change the result for a secret."""
+    """Return whether a service is in an update that may still change the status of a secret."""
     rollout = plan.rollouts.get(service.name)
     if rollout is None or not plan.moving:
         return False
@@ -101,7 +104,7 @@ def why_request_waits(
 
     Args:
         versions: The mirrored versions of the secret.
-        vault_errors: The secrets that the leader cannot use in Vault, with the reasons.
+        vault_errors: The errors that the leader got from Vault, by secret name.
     """
     if request is None:
         return ""
@@ -139,7 +142,7 @@ def _pending_work_from_text(text: str) -> PendingWork:
 
 
 def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
-    """Yield the secrets for which a plan updates a service, or quarantines a version in use."""
+    """Yield the names of the secrets for which a plan updates a service or sets a quarantine."""
     for chain in plan.chains:
         for action in chain:
             if isinstance(action, RollService):
@@ -151,7 +154,8 @@ def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
 def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> PendingWork | None:
     """Return the revocations of former credentials that a command waits for; None if none is left.
 
-    Former credentials are revoked once the newest is good, or all its services are scaled to 0.
+    Former credentials are revoked once the newest credential is good, or once all services that
+    have the newest are scaled to 0.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
@@ -180,7 +184,7 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
 def still_valid_former_generations(condition: Condition) -> list[int]:
     """Return the numbers of the older generations that still have a valid lease.
 
-    After a finished rotation, such a generation is left if services were rolled back to it.
+    A finished rotation normally leaves none. One remains if services were rolled back to it.
     """
     newest = condition.vault_version or 0
     return [lease.version for lease in condition.leases if lease.version < newest]
@@ -204,9 +208,9 @@ def _newest_good_or_idle_credential(
 
 
 def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
-    """Return a description of the next credential, for a command that waits for it to be issued.
+    """Return the ``PendingWork`` of a command that waits for a secret's next credential.
 
-    The command has just removed what kept the secret from being rotated.
+    Such a command has just removed an obstacle to rotation, so a new credential may be issued next.
 
     Args:
         versions: The mirrored versions of a secret, newest first.

@@ -30,7 +30,10 @@ from bridge.model.versions.source import Identity, Source
 
 
 def rotation_path_of(secret: DesiredSecret) -> Source | None:
-    """Return the KV path to write to in order to rotate a secret; None if it has none."""
+    """Return the KV path at which a write rotates a secret; None if there is no such path.
+
+    This is the source of a KV secret, and the ``rotate_on`` path of a leased secret.
+    """
     return secret.lease.rotate_on if secret.leased else secret.source
 
 
@@ -63,12 +66,12 @@ class ApprovalRefusal:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ApprovalRequest:
-    """An operator's ``approve`` request, before it is bound to a version.
+    """An operator's ``approve`` request, before it is known which version it approves.
 
     Attributes:
-        is_after_request: Returns whether an RFC 3339 time is after the request.
-        has_no_options: Whether the request names one secret and has no option. Only such a request
-            can approve a value that looks damaged.
+        is_after_request: A function that says whether an RFC 3339 time is later than the request.
+        has_no_options: Whether the request is a plain `approve NAME`, for one secret and without
+            options. Only such a request can approve a value that looks damaged.
     """
 
     terms: Approval
@@ -82,7 +85,7 @@ class ApprovalRequest:
         versions: Sequence[SecretVersion],
         document: KvDocument | None,
     ) -> Approval | ApprovalRefusal | None:
-        """Return the approval, bound to the newest version that was written before the request.
+        """Return the approval for the newest version that was written before the request.
 
         The result is ``ApprovalRefusal`` if that version cannot be approved, or if a newer version
         has followed the request. It is None if no version waits for an approval.

@@ -20,7 +20,8 @@ class SecretSelection:
     """The secrets that an operator has named in ``sync NAME...``.
 
     Attributes:
-        names: Names of entries, or of secrets from trees and labels; empty for all secrets.
+        names: The secrets' names; empty for all secrets. A secret may come from an entry of the
+            configuration, from a tree, or from a service's label.
     """
 
     desired: Desired
@@ -28,11 +29,18 @@ class SecretSelection:
 
     @property
     def are_all_configured(self) -> bool:
-        """Whether every name is an entry of the configuration, so no tree needs to be listed."""
+        """Whether each selected secret has its own entry in the configuration.
+
+        The bridge then need not list any tree in Vault to find them.
+        """
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
     def names_without_status(self, plan: Plan) -> list[str]:
-        """Return the selected names for which a plan has no status, nor an error of their tree."""
+        """Return the selected names that a plan reports nothing about.
+
+        A name counts as reported if the plan has a status for that secret, or for a tree that could
+        provide it.
+        """
         reported = {condition.name for condition in plan.conditions}
         return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
 
@@ -45,7 +53,10 @@ class SecretSelection:
         return [name for name in names if not expanded_trees.has_path_for_name(name)]
 
     def filter_plan(self, plan: Plan, now: float) -> Plan:
-        """Return the part of a plan that concerns the selected secrets, or the whole instance."""
+        """Return a plan with only the actions, holds and conditions of the selected secrets.
+
+        Those that concern the instance as a whole are kept too.
+        """
         if not self.names:
             return plan
         # A tree's hold concerns only the names that have no secret because of it.
@@ -73,9 +84,9 @@ class SecretSelection:
     def is_finished(self, plan: Plan, now: float, *, leads: bool) -> bool:
         """Return whether ``sync`` may exit.
 
-        The selected secrets must be finished. If ``sync`` is the leader, it also waits for the
-        rollouts and revocations of all other secrets, since no other bridge would watch them. It
-        does not wait for the retries of those secrets.
+        All work on the selected secrets must be finished. If the ``sync`` process is the leader, it
+        also waits for the rollouts and revocations of all other secrets, since no other bridge
+        would watch them. It does not wait to retry failed actions of those other secrets.
         """
         if not self.filter_plan(plan, now).finished:
             return False

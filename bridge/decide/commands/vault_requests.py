@@ -41,7 +41,7 @@ _LEAKED_VALUE_ADVICE = (
 
 
 class BadRequest(BridgeError):
-    """A request in Vault is invalid, out of date, or cannot be carried out as its writer meant."""
+    """An operator's request in Vault is invalid, out of date, or cannot be carried out as meant."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -69,9 +69,13 @@ class VaultRequest:
 
 
 def unanswered_request_numbers(log: RequestLog, document: KvDocument) -> list[int]:
-    """Return the KV version numbers of the requests in Vault that await an answer, oldest first.
+    """Return the KV version numbers of the requests that are not answered yet, oldest first.
 
-    Operators write each request as a new version of one KV path.
+    Operators write each request as a new version of one KV path in Vault.
+
+    Args:
+        log: The bridge's record of the requests that it has answered.
+        document: The metadata of that path.
     """
     numbers = sorted(document.versions)
     if log.answers:
@@ -184,12 +188,15 @@ def require_no_later_command(
 ) -> None:
     """Raise ``BadRequest`` if a request from Vault would undo a later pause or rollback.
 
-    That happens if the request waited because no bridge was running. Only pauses and rollbacks from
-    the command line are checked, since requests in Vault are carried out in the order of writing.
+    Say that somebody writes `resume` to Vault while no bridge runs, and an operator then runs
+    `pause`. The next bridge must not lift that pause.
+
+    Only pauses and rollbacks from the command line are checked, since requests in Vault are carried
+    out in the order in which they were written.
 
     Args:
         written: Vault's ``created_time`` of the request.
-        versions: The mirrored versions of the secrets that it is for.
+        versions: The mirrored versions of the secrets that the request is for.
     """
     for command, at in _commands_undone_by(request, versions, swarm):
         if parse_seconds(at) > parse_seconds(written):
@@ -202,7 +209,8 @@ def require_no_later_command(
 def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
     """Return whether an operator ran `pause` on the command line after the time ``written``.
 
-    Only the pause with this ``name`` counts: that of one secret, or "" for the pause of all.
+    Args:
+        name: The secret whose own pause is checked; "" to check the pause of all secrets instead.
     """
     pause = swarm.pauses.get(name)
     if pause is None or pause.by.startswith(VAULT_OPERATOR_PREFIX):
@@ -213,7 +221,10 @@ def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
 def _commands_undone_by(
     request: VaultRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[str, str]]:
-    """Yield the name and time of each shell command that a request from Vault may undo."""
+    """Yield (command, time) for each `pause` or `rollback` that a request from Vault may undo.
+
+    Only commands that an operator ran on the command line count.
+    """
     if request.command not in ("resume", "retry"):
         return
     for name, pause in swarm.pauses.items():

@@ -47,13 +47,13 @@ from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_
 def find_adoptable_by_name(
     instance: str, name: str, patterns: Iterable[str], swarm: SwarmView
 ) -> tuple[DockerSecret, ...]:
-    """Return the Docker secrets that a secret could adopt, going by their names, newest first.
+    """Return the Docker secrets that the secret ``name`` could adopt, newest first.
 
-    They are hand-made, or belonged to this instance and have lost labels.
+    A Docker secret qualifies if it is called ``NAME`` or ``NAME_vN``, or matches one of
+    ``patterns``. It must be hand-made, or have belonged to this instance before it lost labels.
 
     Args:
-        patterns: Patterns of further names, as in ``db-password-*``, besides ``NAME`` and
-            ``NAME_vN``.
+        patterns: Shell patterns for further Docker secret names, such as ``db-password-*``.
     """
     patterns = tuple(patterns)
     matching = (
@@ -75,8 +75,8 @@ def adoptable_docker_secrets(
 ) -> list[DockerSecret]:
     """Return the Docker secrets that a configured secret could adopt, newest first.
 
-    They are found by name: any name of the secret, or one that matches ``patterns``. Docker secrets
-    that belong to another entry of the configuration are left out.
+    A Docker secret qualifies if its name is one that the secret's entry recognises, or matches
+    ``patterns``. Docker secrets that belong to another entry of the configuration are left out.
     """
     names = []
     for docker_secret in swarm.secrets:
@@ -92,7 +92,7 @@ def adoptable_docker_secrets(
 
 
 def why_not_adoptable(secret: DesiredSecret) -> str:
-    """Return why a secret cannot adopt hand-made versions; empty if it can."""
+    """Return why a secret cannot adopt hand-made Docker secrets as versions; empty if it can."""
     if secret.leased or secret.content.lease:
         return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
     if secret.content.files:
@@ -159,7 +159,10 @@ def plan_adoption(
 def hand_made_aliases(
     instance: str, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[tuple[str, DockerSecret]]:
-    """Yield each hand-made Docker secret that has an alias's name, as (file, Docker secret)."""
+    """Yield the hand-made Docker secrets whose names the configuration gives to aliases.
+
+    Each item is the name of the file that the alias is for, and the hand-made Docker secret.
+    """
     for file, name in secret.aliases:
         holder = swarm.secret_by_lower_name.get(name.lower())
         if holder and holder.name == name and swarm.may_be_adopted(holder.id, instance):
@@ -169,10 +172,10 @@ def hand_made_aliases(
 def _adopt_as_aliases(
     secret: DesiredSecret, request: OperatorRequest, context: Context
 ) -> Iterator[Annotate]:
-    """Yield the writes that label hand-made Docker secrets as aliases without a version.
+    """Yield the label writes that turn hand-made Docker secrets into aliases of a secret.
 
-    A leased secret, or one with several files, cannot adopt them as versions. As aliases, they are
-    replaced by the first switch.
+    A leased secret, or a secret with several files, cannot adopt hand-made Docker secrets as
+    versions. So they become aliases that belong to no version, and the first switch replaces them.
     """
     requested = {adopted.secret_id for adopted in request.adopts}
     for file, docker_secret in hand_made_aliases(context.instance, secret, context.swarm):
@@ -197,7 +200,8 @@ def _adoption_label_writes(
     """Yield the label writes of an adoption, one for each Docker secret, the oldest version first.
 
     Args:
-        identities: The identities of the Docker secrets that become versions, by id.
+        identities: The version that each hand-made Docker secret becomes, by the Docker secret's
+            id.
     """
     secret, swarm = target.secret, context.swarm
     order = {version.id: version.order for version in target.mirrors}
@@ -252,10 +256,10 @@ def _older_versions_still_used(
 
 
 def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret) -> str | None:
-    """Return the label value that lists Docker secrets which differ only in a trailing newline.
+    """Return a new value for a Docker secret's label ``alike``; None if the label is up to date.
 
-    This is the label ``alike`` of ``docker_secret``; the result is None if it is up to date. Both
-    Docker secrets of a pair get the label, since either may be removed.
+    The label lists the ids of the Docker secrets that have the same value apart from a trailing
+    newline. Both Docker secrets of such a pair get the label, since either may be removed.
     """
     present = set(filter(None, docker_secret.labels.get(SAME_BUT_FOR_NEWLINE, "").split(",")))
     wanted = set(present)
@@ -268,7 +272,12 @@ def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret
 def _name_of_equal_content(
     secret: DesiredSecret, identity: Identity, same_id: str, swarm: SwarmView
 ) -> str:
-    """Name the Vault version or Docker secret that has the value of an adopted Docker secret."""
+    """Return text that says which Vault version or Docker secret equals an adopted Docker secret.
+
+    Args:
+        identity: The version that the adopted Docker secret becomes.
+        same_id: The id of another Docker secret with the same value; empty if there is none.
+    """
     if not identity.is_hand_made:
         return f"version {identity.version} of {secret.source}"
     other = swarm.secret_by_id.get(same_id)
@@ -280,9 +289,10 @@ def _name_of_equal_content(
 def _quarantine_labels_by_version(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> dict[str, dict[str, str]]:
-    """Return the quarantine labels that keep services on their adopted version.
+    """Return the quarantine labels that keep each service on the adopted version that it has now.
 
-    The labels go on the newer versions, and are returned by the ids of those versions.
+    If a service has `db_v1`, then `db_v2` and all later versions are quarantined for that service.
+    The result maps each version's id to the labels to put on it.
     """
     marks: dict[str, dict[str, str]] = {secret_id: {} for secret_id in order}
     for adopted in request.adopts:
@@ -305,7 +315,7 @@ def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> St
     """Return advice for an operator whose service was left on an older, adopted version.
 
     An adoption restarts no service, so it quarantines the newer versions for such a service. The
-    result is empty if the quarantine ``mark`` has another cause.
+    result is empty if the given quarantine does not come from an adoption.
     """
     newest = target.mirrors[0]
     if newest.is_quarantined_for_all or not is_from_adoption(mark, target.mirrors):

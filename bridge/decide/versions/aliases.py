@@ -44,10 +44,12 @@ class AliasState:
     A secret has one alias for each file. All its aliases should hold the same version.
 
     Attributes:
-        missing: The file and name of each configured alias whose name no Docker secret has.
-        held: The version that the aliases hold; the oldest of several after an interrupted switch.
-        urgent: Whether a deploy would now fail, or bring a version that is invalid or has failed or
-            been rolled back.
+        missing: The aliases that are configured, but whose name no Docker secret has. Each is given
+            as (file, alias name).
+        held: The version that the aliases hold now. After an interrupted switch they may hold
+            several versions, and this is the oldest.
+        urgent: Whether the aliases must be switched at once. That is so if one is missing, so that
+            a deploy would fail, or if their version is invalid, has failed or was rolled back.
         due: The version that the aliases should hold; None if there is none yet.
         outdated: The aliases that must be removed and recreated to hold ``due``.
         unchanged: The aliases that already have the bytes of ``due``, and only need another label.
@@ -70,9 +72,9 @@ def alias_state_of(
     """Return the version that a secret's aliases hold, and the changes that they need.
 
     Args:
-        partly_proved: The newest version, if the aliases may get it before it is good. That is
-            so if only a deploy can start the tasks that would finish its proof, as for a file
-            that only jobs use.
+        partly_proved: The newest version, if the aliases may get it before it is good; otherwise
+            None. That is allowed if the version's remaining proof needs tasks that only a deploy
+            can start, for example because only jobs use one of its files.
     """
     swarm, configured = context.swarm, target.secret.aliases
     own = swarm.aliases_of(context.instance, target.secret.name)
@@ -93,6 +95,13 @@ def alias_state_of(
 
 
 def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
+    """Return whether the aliases should return to the version from before an operator's rollback.
+
+    Args:
+        returned_to: That version. A service goes back to it, since it failed on the rollback
+            target.
+        due: The version that the aliases would get otherwise.
+    """
     if due is None:
         return True
     if due.is_rollout_complete and not due.quarantined and not returned_to.is_rollout_complete:
@@ -101,10 +110,12 @@ def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion |
 
 
 def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> SecretVersion | None:
-    """Return the version that services return to if the target of an operator's rollback fails.
+    """Return the version that services go back to after failing on an operator's rollback target.
 
-    That is the version which they had before the rollback, or the oldest if they had several. The
-    result is None unless a service has failed on the target and has a version to return to.
+    Say that an operator rolls back from v3 to v2, and a service fails on v2. The result is then v3.
+    If the failed services had different versions before the rollback, it is the oldest of these.
+
+    The result is None if no service has failed on the rollback target, or none can go back.
     """
     chosen = target.operator_rollback_target
     if chosen is None:
@@ -125,6 +136,7 @@ def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> Se
 def _with_needed_changes(
     aliases: AliasState, due: SecretVersion, target: SecretTarget, context: Context
 ) -> AliasState:
+    """Return ``aliases`` with the changes filled in that make all of them hold ``due``."""
     outdated, unchanged = [], []
     for alias in aliases.present:
         if alias.version_id == due.id:
@@ -161,6 +173,14 @@ def _wanted_version(
     *,
     urgent: bool,
 ) -> SecretVersion | None:
+    """Return the version that a secret's aliases should hold, normally the newest good version.
+
+    Args:
+        held: The version that the aliases hold now. It is the result if they should not be
+            switched.
+        partly_proved: The newest version, if the aliases may get it before it is good.
+        urgent: Whether an alias is missing, or holds a version that is unsafe to deploy.
+    """
     readable = _removed_ids_still_in_vault(target, context)
     usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
     proven = next((version for version in usable if version.is_rollout_complete), None)
@@ -189,11 +209,15 @@ def _version_for_urgent_switch(
 ) -> SecretVersion | None:
     """Choose the version for aliases that are missing, or that hold a version unsafe to deploy.
 
-    The first choice is ``proven``, normally the newest good version. Another version from
-    ``usable`` is taken if ``proven`` is None, or is a leased credential whose value the bridge no
-    longer has. An unproven version is better than a missing alias or an invalid credential.
+    The candidates are tried in order, and the first whose value the bridge can get is chosen. If it
+    can get none of their values, the first candidate is chosen.
 
-    Among those choices, a version whose value is available is preferred.
+    - The first candidate is ``proven``, normally the newest good version.
+    - For a leased secret, the newer versions in ``usable`` follow, since the bridge may no longer
+      have the value of ``proven``.
+    - If ``proven`` is None, all versions in ``usable`` are candidates.
+
+    An unproven version is better than a missing alias or an invalid credential.
     """
     if proven is None:
         choices = list(usable)
@@ -210,8 +234,8 @@ def _version_for_urgent_switch(
 def _removed_ids_still_in_vault(target: SecretTarget, context: Context) -> set[str]:
     """Return the ids of versions that were removed from the swarm, but can be read from Vault.
 
-    An alias can still get their values. Vault's current version is left out, since the bridge
-    mirrors it again anyway. If it is quarantined, it is not mirrored again, and so is included.
+    An alias can still get their values. Vault's current version is included only if it is
+    quarantined. Otherwise the bridge is about to mirror it again anyway.
     """
     gone = (v for v in target.mirrors if v.is_gone and not v.leased)
     former = (v for v in gone if v.identity != target.current or v.quarantined)
@@ -238,9 +262,10 @@ def _usable_versions(
 def _is_ruled_out_by_quarantine(
     version: SecretVersion, target: SecretTarget, swarm: SwarmView
 ) -> bool:
-    """Return whether a quarantine for some service rules a version out for the aliases.
+    """Return whether the aliases must not get a version because it is quarantined for a service.
 
-    A deploy could otherwise give the version to that service.
+    The next deploy could otherwise give the version to that service through an alias. A quarantine
+    from an adoption counts only if the service's spec names an alias.
     """
     for service_id in version.quarantined_for:
         service = swarm.service_by_id.get(service_id)
@@ -288,7 +313,7 @@ def _alias_has_same_bytes(alias: Alias, version: SecretVersion, target: SecretTa
 def why_value_unavailable(
     version: SecretVersion, target: SecretTarget, context: Context
 ) -> str | None:
-    """Return why the bridge cannot fill an alias with a version's value; None if it may try.
+    """Return why the bridge cannot get a version's value for an alias; None if no reason is known.
 
     Docker never returns a secret's value, so the value must come from Vault or the leader's memory.
     """
@@ -338,9 +363,9 @@ def services_restarted_by_deploy(alias: Alias, swarm: SwarmView) -> list[Service
 def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether a task may still run with the value of a hand-made alias that is now gone.
 
-    Switching the alias removed the hand-made Docker secret, and no version records its value. The
-    only sign is an unfinished task that lacks its service's version, and names a Docker secret that
-    no longer exists.
+    The first switch removes a hand-made Docker secret that was adopted as an alias, and no version
+    records its value. So this looks for an unfinished task with two signs: it lacks the version in
+    its service's spec, and it names a Docker secret that no longer exists.
     """
     for version in versions:
         if version.id not in swarm.aliased_ids:
@@ -354,9 +379,10 @@ def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmV
 
 
 def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether a new credential must be issued so that a secret's aliases can be filled.
+    """Return whether a new credential must be issued to give a secret's aliases a value.
 
-    The need arises when the bridge cannot get the value of the credential that they should hold.
+    Vault returns a credential only when issuing it. So a new one is needed if the bridge no longer
+    has the value of the credential that the aliases should hold.
     """
     if aliases.due is None or aliases.lacking is None:
         return False

@@ -15,10 +15,10 @@ from bridge.model.text.times import parse_seconds
 def approval_of_waiting_version(
     terms: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Approval | None:
-    """Return an operator's approval, bound to the waiting version; None if no version waits.
+    """Return an operator's approval with the version that awaits it filled in; None if none does.
 
     Args:
-        terms: The operator's approval, without a version yet.
+        terms: The approval with the operator's options, but without a version yet.
         versions: The mirrored versions of one secret, newest first.
     """
     newest = next((version for version in versions if not version.is_quarantined_for_all), None)
@@ -39,13 +39,13 @@ def approval_of_waiting_version(
 def approval_of_next_generation(terms: Approval, versions: Sequence[SecretVersion]) -> Approval:
     """Return an approval for a secret's next generation, which is not issued yet.
 
-    An operator needs this when a rotation was requested, but waits for a window to open.
+    An operator needs this to start a requested rotation that is waiting for a window to open.
     """
     return replace(terms, version=versions[0].identity.version + 1, created=NEXT_GENERATION)
 
 
 def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) -> Approval:
-    """Return an approval that also allows what an earlier approval of the same version allowed."""
+    """Return ``approval`` plus the options of ``earlier``, if both approve the same version."""
     if earlier is None or earlier.version != approval.version:
         return approval
     if earlier.created not in (approval.created, NEXT_GENERATION):
@@ -67,7 +67,11 @@ def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView)
 
 
 def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether an approval lets a secret's next generation be issued outside the windows."""
+    """Return whether an operator has approved issuing the next generation outside rollout windows.
+
+    Args:
+        generation: An existing generation of the secret.
+    """
     approval = swarm.approvals.get(generation.secret)
     if approval is None or approval.created != NEXT_GENERATION:
         return False
@@ -80,8 +84,9 @@ def can_drop_approval(
 ) -> bool:
     """Return whether a stored approval is no longer needed, and can be dropped.
 
-    That is so once its version needs no approval any more, or is no longer the newest. The approval
-    of a generation that is not issued yet is dropped if a rollback follows it.
+    That is so once the approved version needs no approval any more, or is no longer the newest. An
+    approval for a generation that is not issued yet stays, unless an operator then requests a
+    rollback.
     """
     newest = next((version for version in versions if not version.is_quarantined_for_all), None)
     if newest is None:
@@ -94,10 +99,10 @@ def can_drop_approval(
 
 
 def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
-    """Return whether a rollback followed the approval of a generation that was yet to be issued.
+    """Return whether a later rollback request cancels the approval of a secret's next generation.
 
-    A rollback cancels ``rotate``, so the approval could otherwise apply to a generation that the
-    operator never meant.
+    A rollback cancels the pending ``rotate`` that would have issued that generation. If the
+    approval stayed, it could apply to a later generation that the operator never meant.
     """
     rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     if rollback is None or approval.created != NEXT_GENERATION:
@@ -136,7 +141,7 @@ def _has_outdated_consumer(
 ) -> bool:
     """Return whether an alias or a service still has a version other than ``version``.
 
-    A service does not count if an update would run its job again.
+    Jobs are ignored if updating them would run them again.
     """
     aliases = swarm.aliases_of(version.instance, version.secret)
     if any(alias.version_id != version.id for alias in aliases):

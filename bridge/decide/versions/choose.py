@@ -40,11 +40,12 @@ class VersionDecision:
     """The version that each secret should have.
 
     Attributes:
-        targets: One for each configured secret, in the configuration's order.
-        unlimited: The targets before backoffs are applied.
-        frozen: Whether many secrets are missing in Vault at once, so that nothing is removed or
-            revoked (I9).
-        decision: The versions to create now, and the holds of the others.
+        targets: The ``SecretTarget`` of each configured secret, in the configuration's order.
+        unlimited: The same as ``targets``, but still with the create actions that a backoff
+            postpones.
+        frozen: Whether many secrets are missing in Vault at once. Nothing is removed or revoked
+            then (I9).
+        decision: The actions that create versions now, and the holds of the secrets that must wait.
     """
 
     targets: tuple[SecretTarget, ...]
@@ -54,7 +55,7 @@ class VersionDecision:
 
 
 def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
-    """Return each secret's target, and whether many secrets are missing in Vault at once."""
+    """Return each secret's ``SecretTarget``, and whether many secrets are missing in Vault."""
     targets = [
         find_target(secret, context.instance, context.world, context.memory, context.now)
         for secret in context.desired.secrets
@@ -68,10 +69,10 @@ def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
 def choose_versions(
     targets: Iterable[SecretTarget], context: Context, *, frozen: bool
 ) -> VersionDecision:
-    """Return each secret's version, and the actions that create the new ones.
+    """Decide which version each secret should have, and plan the creation of new versions.
 
     Args:
-        targets: The targets, including the decisions about leased credentials.
+        targets: The ``SecretTarget`` of each secret, which already says what credential to issue.
         frozen: Whether many secrets are missing in Vault at once.
     """
     unlimited = tuple(
@@ -98,13 +99,14 @@ def choose_versions(
 
 
 def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
-    """Apply the configuration to the action that creates a secret's next version.
+    """Return ``target`` with the configuration applied to the action that creates its next version.
 
     - If the secret's configuration has an error, a hold replaces the action.
     - If the secret has aliases, the action that issues a credential is marked ``aliased``.
-    - If services skip updates that change none of their files, the action lists the versions that
-      they may keep. These must have the same content settings: whoever changes the settings
-      expects a rollout.
+    - Services may be set to skip an update that changes none of their files. The action then lists
+      the older versions that they may keep instead. A version is listed only if it was made with
+      the configured format and other content settings, since whoever changes these expects a
+      rollout.
     """
     secret, create, swarm = target.secret, target.create, context.swarm
     if secret.mistake:
@@ -130,9 +132,9 @@ def _unchanged_files_kept_by_services(
 ) -> tuple[tuple[str, StoredFile], ...]:
     """Return the older Docker secrets that services keep because a file has not changed.
 
-    A service may skip the update to one of ``versions`` if its file has the same bytes as before.
-    It then keeps an older Docker secret, whose own version may be partly removed. Each item of the
-    result is a file's name and that Docker secret.
+    Say that the file `ca` has the same bytes in v1 and v2, and v2 is among ``versions``. A service
+    that takes only `ca` may skip the update to v2. It keeps v1's Docker secret for `ca`, even if
+    the rest of v1 is removed. Each item of the result is a file's name and such a Docker secret.
     """
     ids = {
         file_id for version in versions for file_id in version.unchanged & swarm.standing_in_files
@@ -146,9 +148,10 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
 
 
 def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTarget:
-    """Add to ``target.create`` the earlier versions that the new value is compared with.
+    """Return ``target`` with the earlier versions that its create action compares the value with.
 
-    The comparison shows whether the new version starts a rotation, or belongs to an earlier one.
+    The comparison shows whether the new version starts a rotation, or continues the rotation that
+    an earlier version has started.
     """
     create, document = target.create, context.vault.result_for(target.secret.source)
     if not isinstance(create, CreateSecret) or isinstance(document, Unreadable):
@@ -176,7 +179,11 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
 
 
 def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
-    """Return the versions that have worked, and are still in use or not yet declared unused."""
+    """Return the versions that a secret's next version will replace.
+
+    Such a version has worked on some service. It is also still in use, or at least has not been
+    declared unused or retired yet.
+    """
     left_ids = _unretired_version_ids(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
@@ -198,9 +205,13 @@ def _unretired_version_ids(target: SecretTarget) -> set[str]:
 def _replaced_adopted_version_ids(last_good: SecretVersion, target: SecretTarget) -> set[str]:
     """Return the ids of the older adopted versions that services still used at the adoption.
 
-    A deploy or `resume` may since have moved those services to ``last_good``, the newest version
-    that is known to work. The set is empty if ``last_good`` got its value in a rotation, which
-    has already recorded the versions that it replaced.
+    Say that `db_v1` and `db_v2` were adopted while a service had `db_v1`. The result has the id of
+    `db_v1`, even if a deploy or `resume` has since moved that service to `db_v2`.
+
+    Args:
+        last_good: The newest version that is known to work, here `db_v2`. If it got its value in a
+            rotation, the result is empty: that rotation has already recorded the versions that it
+            replaced.
     """
     if last_good.since and last_good.since.rotated:
         return set()  # that rotation has named them
@@ -211,7 +222,8 @@ def _replaced_adopted_version_ids(last_good: SecretVersion, target: SecretTarget
 def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool:
     """Return whether the rotation to the newest mirrored version is known to be unfinished.
 
-    It is unfinished while the version is not proven, or while a former value of the path is in use.
+    It is unfinished until that version is known to work, and while an older value from the same
+    Vault path is still in use.
     """
     newest, *older = target.all_versions
     if not newest.counts_as_working:
@@ -227,7 +239,7 @@ def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool
 
 
 def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
-    """Postpone the creation of a secret's next version, with a hold, if it has just failed."""
+    """Return ``target`` with a hold in place of its create action, if that has just failed."""
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
         return target
@@ -237,10 +249,13 @@ def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
 def _version_creation_actions(
     targets: Iterable[SecretTarget], context: Context
 ) -> tuple[Chain, ...]:
-    """Return the actions that create the new versions, grouped into chains that run in order.
+    """Return the actions that create new versions, as chains: lists of actions that run in order.
 
-    The state config is created in one chain with the very first versions. Once versions exist, it
-    is never recreated automatically: that would forget the pauses.
+    Normally each action is a chain by itself. If the instance has neither versions nor a state
+    config, a single chain creates the state config and then the first versions.
+
+    Once versions exist, a missing state config is never recreated automatically. A new one would
+    lack the operators' pauses.
     """
     creates = [target.create for target in targets if target.create]
     first = not context.swarm.has_state and not any(context.own_versions)
@@ -275,9 +290,10 @@ def hold_if_many_secrets_missing(targets: Iterable[SecretTarget]) -> Hold | None
 def first_read_of_missing_secret(
     target: SecretTarget, memory: Memory, vault: VaultView
 ) -> PendingConfirmation | None:
-    """Return the record of the first read that found a mirrored secret missing in Vault.
+    """Return when and why a mirrored secret was first found missing in Vault; None if it is there.
 
-    The result is None if the secret is not missing. An outage of Vault keeps the earlier record.
+    A second read has to confirm this first one. While Vault is down, the result is whatever the
+    bridge remembers from before the outage.
     """
     earlier = memory.second_looks.get(target.secret.name)
     if target.hold and target.hold.reason in VAULT_UNAVAILABLE:
@@ -301,8 +317,8 @@ def with_hold_until_second_read(
 ) -> SecretTarget:
     """Delay the report that a secret is missing in Vault until a second read confirms it.
 
-    Until then, the returned target has a hold that only says that the bridge reads again. A restore
-    in progress, or a standby that lags, can hide a path for a moment.
+    Until then, ``target`` is returned with a hold which says that the bridge is reading the path
+    again. A restore in progress, or a Vault standby that lags, can hide a path for a moment.
     """
     confirmation = first_read_of_missing_secret(target, memory, vault)
     if confirmation is None or target.hold is None or vault.inferred:
@@ -323,10 +339,11 @@ _MAX_OBJECTS_IN_MESSAGE = 3
 
 
 def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
-    """Return one hold that lists all Docker objects that the bridge could not parse.
+    """Return one hold that lists the Docker objects that the bridge could not parse, if any.
 
-    Such an object holds up only what it may concern (I8). It might use any version, so nothing is
-    removed, revoked or declared unused until it is readable or gone: see ``SwarmView.used_ids``.
+    Such an object delays only the secrets and services that it may concern (I8). But it might use
+    any version. So nothing is removed, revoked or declared unused until the object is readable or
+    gone: see ``SwarmView.used_ids``.
     """
     if not swarm.unread:
         return []
@@ -340,9 +357,9 @@ def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
 
 
 def with_unparsed_secret_hold(target: SecretTarget, swarm: SwarmView) -> SecretTarget:
-    """Return the target, held if a Docker secret that cannot be parsed may belong to it.
+    """Return ``target`` with a hold if an unparsable Docker secret may be one of its versions.
 
-    That Docker secret could be the newest version.
+    That Docker secret could be the newest version, so no version is created meanwhile.
     """
     name = target.secret.name
     suspect = next((unread for unread in swarm.unread if unread.may_be_version_of(name)), None)

@@ -33,7 +33,9 @@ def command_warnings(
     *,
     spelling: RequestChannel = RequestChannel.SHELL,
 ) -> Iterator[str]:
-    """Yield warnings about the requests that a command cancels, and its surprising effects.
+    """Yield the warnings to print for an operator's command.
+
+    They name the pending requests that the command cancels, and effects that may be unexpected.
 
     Args:
         name: Name of the secret.
@@ -68,7 +70,7 @@ def command_warnings(
 def describe_rollback(
     name: str, request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> str:
-    """Describe the effect of a ``rollback``, or say that all services have its target already."""
+    """Return the message that says which version ``rollback`` returns services to, or keeps."""
     rollback_target = requested_rollback_target(versions, request)
     subject = (
         request.secret if request.to == HAND_MADE_VERSION else f"version {request.to} of {name}"
@@ -130,7 +132,7 @@ def _is_usable_after_retry(version: SecretVersion) -> bool:
 def _down_node_warnings(
     name: str, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[str]:
-    """Warn that tasks on a node that is down delay an immediate revocation."""
+    """Yield a warning for `rotate --now` if tasks on a node that is down delay the revocation."""
     if any(task.lost for version in versions for task in swarm.tasks_by_secret.get(version.id, ())):
         yield (
             "Tasks on a node that is down still have one of its credentials, which stays valid for"
@@ -184,9 +186,10 @@ def describe_remaining_quarantine(
     *,
     spelling: RequestChannel = RequestChannel.SHELL,
 ) -> Iterator[str]:
-    """Yield why the newest version stays withheld or quarantined after `resume` or `retry`.
+    """Yield messages on why the newest version is still not rolled out after `resume` or `retry`.
 
-    The message about a quarantine names the command that lifts it.
+    The version may be deleted in Vault, or have a quarantine that only the other command lifts. The
+    message then names that command.
     """
     newest = next((version for version in versions if not version.outlived), None)
     if newest is None:
@@ -212,7 +215,7 @@ def describe_remaining_quarantine(
 
 
 def _service_names(service_ids: Collection[str], swarm: SwarmView) -> str:
-    """Return the names of the services that a version is quarantined for, as text."""
+    """Return the services' names as text for a message; the id "" stands for all services."""
     service_by_id = swarm.service_by_id
     if "" in service_ids:
         return "all services"
@@ -225,11 +228,12 @@ def _service_names(service_ids: Collection[str], swarm: SwarmView) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ResumeEffect:
-    """The effect of a ``resume``.
+    """The pauses and rollbacks that an operator's ``resume`` ends, and the command's output.
 
     Attributes:
         said: The lines to print for the operator.
-        pauses: Names of the pauses that are lifted; "" is the pause of all secrets.
+        pauses: The names of the secrets whose pauses are lifted; "" stands for the pause of all
+            secrets.
         released: Names of the secrets whose rollbacks are undone.
     """
 
@@ -292,9 +296,9 @@ def _describe_versions_resume_allows(versions: Iterable[SecretVersion]) -> str:
 
 
 def _pause_status_message(name: str, swarm: SwarmView, spelling: RequestChannel) -> str:
-    """Return the line that says whether rollouts continue after ``resume``.
+    """Return the line that tells an operator whether rollouts continue after ``resume``.
 
-    A pause of all secrets cannot be lifted for a single secret.
+    They do not if all secrets are paused and ``resume`` names a single secret.
     """
     if not swarm.has_state:
         return (
@@ -310,7 +314,9 @@ def _pause_status_message(name: str, swarm: SwarmView, spelling: RequestChannel)
 def _remaining_rollback_messages(
     name: str, rolled_back: Sequence[str], quarantined: str, spelling: RequestChannel
 ) -> tuple[str, ...]:
-    """Return the message that rollbacks stay in force although `resume` has lifted a pause.
+    """Return the message that `resume` has only lifted a pause, and has not undone rollbacks.
+
+    The result is empty if no secret is rolled back.
 
     Args:
         rolled_back: Names of the secrets that are rolled back.

@@ -31,9 +31,9 @@ def service_ids_with_operator_quarantine(version: SecretVersion) -> frozenset[st
 
 
 def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> frozenset[str]:
-    """Return the ids of the services for which a command lifts a version's quarantine.
+    """Return the ids of the services for which `retry` or `resume` lifts a version's quarantine.
 
-    The id "" stands for the quarantine for all services.
+    The id "" stands for all services. For any other command the result is empty.
     """
     if command not in _QUARANTINES_LIFTED_BY:
         return frozenset()
@@ -52,10 +52,13 @@ _KEPT_BY_LIFTING_COMMAND = _LIFTING_COMMANDS | {RequestCommand.ROTATE, RequestCo
 def merge_with_pending(
     request: OperatorRequest, pending: OperatorRequest | None
 ) -> OperatorRequest:
-    """Merge an operator's new request with the pending one, and return the request to store.
+    """Merge an operator's new request with the secret's pending one, and return what to store.
 
-    The new request normally replaces the pending one. But `retry` and `resume` keep each other, and
-    keep a pending `rotate` or `resync`. A repeated `rotate` keeps the earlier options for revoking.
+    The new request normally replaces the pending one. There are two exceptions:
+
+    - A new `retry` or `resume` does not cancel a pending `retry`, `resume`, `rotate` or `resync`.
+      Those are carried out after it.
+    - A new `rotate` inherits `--now` and `--revoke-first` from a pending `rotate`.
     """
     earlier = _pending_requests(pending)
     # ``retry`` and ``resume`` only lift quarantines, so they cancel neither each other nor a
@@ -83,9 +86,10 @@ def cancelled_commands(
 
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
-    """Return whether a secret has a stored or pending rollback that `resume` would undo.
+    """Return whether a secret has a finished or pending rollback that `resume` would undo.
 
-    A quarantine from `docker service rollback` or from an adoption counts too.
+    `resume` also lifts the quarantines that come from `docker service rollback` or from an
+    adoption, so these count as rollbacks too.
     """
     versions = tuple(versions)
     if versions and versions[0].rollback:
@@ -108,14 +112,15 @@ def default_rollback_target(
     facts_of: Callable[[SecretVersion], VersionFacts] = lambda _: VersionFacts(),
     vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
-    """Return the default target of ``rollback``; None if no earlier version is usable.
+    """Return the version that ``rollback`` chooses without ``--to``; None if none is usable.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
         pending: The request that the leader has not carried out yet.
-        facts_of: Returns what Vault says about a version. By default only the version's labels
-            count.
-        vault_is_ahead: Whether the version to leave is one that is not mirrored yet.
+        facts_of: A function that says whether a version is deleted in Vault or has an invalid
+            credential. By default only the version's labels are consulted.
+        vault_is_ahead: Whether Vault has a newer version that is not mirrored yet. The rollback
+            then leaves that version, and may choose the newest mirrored one.
     """
     current, earlier = _current_and_earlier_versions(
         versions, pending, vault_is_ahead=vault_is_ahead
@@ -142,10 +147,13 @@ def previous_unfailed_version(
     *,
     vault_is_ahead: bool = False,
 ) -> SecretVersion | None:
-    """Return the version that ``rollback`` would go back to if no version were withheld.
+    """Return the version that ``rollback`` would choose if no version were withheld; or None.
 
-    This is the newest version before the current one that has other content and has not failed.
-    It must still exist in the swarm, and must have worked, unless no version has run at all.
+    This is the newest version before the current one that meets all of these conditions:
+
+    - Its content differs from that of the current version.
+    - It has not failed, and still exists in the swarm.
+    - It has worked on some service. This is not required if no version has run at all.
     """
     _, earlier = _current_and_earlier_versions(versions, pending, vault_is_ahead=vault_is_ahead)
     return next(iter(earlier), None)
@@ -154,6 +162,10 @@ def previous_unfailed_version(
 def _current_and_earlier_versions(
     versions: Sequence[SecretVersion], pending: OperatorRequest | None, *, vault_is_ahead: bool
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
+    """Return the version that a rollback would leave, and the earlier ones that it could choose.
+
+    The first is None if the version to leave is not mirrored yet, or all versions are quarantined.
+    """
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
     unquarantined = [
@@ -179,8 +191,8 @@ def _only_versions_that_worked(
 ) -> list[SecretVersion]:
     """Return the versions in ``earlier`` that have worked on some service.
 
-    If none of the ``unquarantined`` versions has run at all, as when all services are jobs, return
-    all of ``earlier``.
+    If all services are jobs, for example, none of the ``unquarantined`` versions may ever have run.
+    All of ``earlier`` is returned then.
     """
     if not any(
         version.counts_as_working_anywhere or version.unconfirmed for version in unquarantined
@@ -209,7 +221,10 @@ def destroyed_version_message(version: SecretVersion) -> str:
 
 
 def hint_to_force_rollback(version: SecretVersion) -> str:
-    """Return a hint on how to roll back to a deleted or destroyed version all the same."""
+    """Return a hint that names the command which forces a rollback to a deleted version.
+
+    The same command works for a destroyed version.
+    """
     command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
     return f"only if its value is still valid and safe, `{command}` returns to it"
 
@@ -224,8 +239,8 @@ def requested_rollback_target(
 ) -> SecretVersion | None:
     """Return the version that a rollback request names; None if it does not exist.
 
-    If ``resync`` has made several copies of the version, the latest copy without a quarantine is
-    preferred.
+    After ``resync``, several Docker secrets may mirror the same Vault version. The latest one
+    without a quarantine is then preferred.
     """
     copies = [version for version in versions if version.identity.version == request.to]
     copies = [version for version in copies if not version.is_gone]
@@ -235,9 +250,10 @@ def requested_rollback_target(
 
 
 def rollback_argument_for(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
-    """Return the value of ``--to`` that selects a version.
+    """Return the value to pass to ``rollback --to`` in order to select a version.
 
-    This is its number, or its Docker secret's name if it is hand-made or the number is ambiguous.
+    This is normally the version's number. It is the name of its Docker secret if the version is
+    hand-made, or if several versions have that number.
     """
     number = version.identity.version
     is_unique = sum(other.identity.version == number for other in versions) == 1
@@ -247,7 +263,9 @@ def rollback_argument_for(version: SecretVersion, versions: Iterable[SecretVersi
 def versions_manually_replaced(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[SecretVersion, list[str]], ...]:
-    """Return the versions that somebody moved services away from, with those services' ids.
+    """Return the versions that were rolled out to a service, and then taken from it by hand.
+
+    Each item is a version, and the ids of the services that somebody has moved off it.
 
     Args:
         versions: The versions of one secret, newest first.

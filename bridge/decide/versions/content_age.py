@@ -38,8 +38,8 @@ def content_dates_by_version(
     """Return the content dates of each version of one secret, by version id.
 
     Args:
-        ageless: The files that nobody rotates, whose age does not count; None for a secret that is
-            not configured any more.
+        ageless: The names of the files that nobody rotates, and whose age is therefore ignored. It
+            is None for a secret that is not configured any more.
     """
     if not any(map(_may_have_older_content, versions)):
         return {version.id: version.content_dates for version in versions}
@@ -73,7 +73,8 @@ def content_dates_by_version(
 def _version_ids_with_hand_made_value(versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the mirrored versions that have the value of a hand-made Docker secret.
 
-    Services already had that value. The dates cannot show this, since Vault may have had it first.
+    Such a version is no rotation, since services already had its value. Comparing content dates
+    would not always show this: the value may have been in Vault before the Docker secret was made.
     """
     hand_made = [version for version in versions if version.identity.is_hand_made]
     mirrored = (version for version in versions if not version.adopted)
@@ -87,7 +88,10 @@ def _may_have_older_content(version: SecretVersion) -> bool:
 def _has_no_newer_content(
     version: SecretVersion, dates: ContentDates, newest_good: str | None
 ) -> bool:
-    """Return whether a version only repeats content that is no newer than what services had.
+    """Return whether a version is no rotation, because it only repeats old content.
+
+    That is so if its content was first written before the version itself, and no later than the
+    content of an earlier good version.
 
     Args:
         dates: The version's content dates.
@@ -155,7 +159,9 @@ def _id_pairs_with_same_value(versions: Sequence[SecretVersion]) -> Iterator[tup
 
 
 def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
-    """Return whether a version repeats a pruned version's bytes, and stores no content dates.
+    """Return whether a version has the bytes of a pruned version, and no label with content dates.
+
+    Its content is then older than the version itself, but no label says by how much.
 
     Args:
         existing: Ids of the Docker secrets of the versions that are not pruned.
@@ -166,9 +172,9 @@ def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]
 
 
 def _previous_version_created_time(version: SecretVersion, world: World) -> str | None:
-    """Return when Vault created the preceding version; None if that is unknown.
+    """Return when Vault created the version just before ``version``; None if that is unknown.
 
-    Content that a version repeats from any earlier version is at least that old.
+    If ``version`` repeats the content of any earlier version, that content is at least this old.
     """
     identity = version.identity
     document = world.vault.paths.get(identity.source)
@@ -210,9 +216,10 @@ def _needs_content_date_label(dates: ContentDates, version: SecretVersion) -> bo
 
 
 def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget:
-    """Add the secret's earlier versions and content dates to the action that creates a version.
+    """Return ``target`` with the earlier versions and their content dates in its create action.
 
-    The action compares the new value with them, to find out when that value was first written.
+    The action compares the new value with those versions, to find out when the value was first
+    written.
     """
     create = target.create
     if not isinstance(create, CreateSecret):
@@ -237,9 +244,10 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
 def _versions_only_in_vault(
     target: SecretTarget, current: Identity, context: Context
 ) -> tuple[Identity, ...]:
-    """Return the earlier versions to read from Vault for a comparison, oldest first.
+    """Return the earlier versions that must be read from Vault to date a new value, oldest first.
 
-    No Docker secret can be compared in their place: they were pruned, never mirrored, or mirrored
+    The new value is compared with earlier ones, to find out when it was first written. These
+    versions have no Docker secret to compare it with: they were pruned, never mirrored, or mirrored
     in another format.
     """
     secret = target.secret
@@ -259,12 +267,14 @@ def _versions_only_in_vault(
 def _dates_kept_by_resync(
     copies: Sequence[SecretVersion], target: SecretTarget, dates: Mapping[str, ContentDates]
 ) -> ContentDates | None:
-    """Return the content dates that a version keeps when `resync` recreates it; None if none.
+    """Return the content dates to carry over when a Vault version is mirrored a second time.
 
-    The same value in another format is not a rotation, so its age stays.
+    The command `resync` does that to apply a changed format. The same value in another format is
+    not a rotation, so it keeps its age. The result is None if the Vault version was not mirrored
+    before, or if the secret now takes another field of it.
 
     Args:
-        copies: The existing Docker secrets of that Vault version, newest first.
+        copies: The existing Docker secrets that mirror that Vault version, newest first.
     """
     if not copies:
         return None

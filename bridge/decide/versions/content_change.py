@@ -16,9 +16,10 @@ from bridge.model.reasons import Reason
 
 
 def describe_content_change(target: SecretTarget) -> str:
-    """Describe how the content settings, such as the format, changed since the newest version.
+    """Return a message if a secret's format, field, template or decoding has been reconfigured.
 
-    The result is empty if the version was made with the settings that are configured now.
+    It compares the configuration with the settings that the newest usable version was made with.
+    The result is empty if they agree, or if a new version is about to be created.
     """
     version, wanted = target.newest_usable, target.secret.content.shape
     if version is None or target.create or version.shape in ("", wanted):
@@ -37,16 +38,21 @@ def describe_content_change(target: SecretTarget) -> str:
 
 
 def _describe_content_settings(shape: str) -> str:
-    """Return a version's content settings as text for a message, without the digest in them."""
+    """Return the format and related settings that a version was made with, as text for a message.
+
+    Args:
+        shape: Those settings as stored in the version's label. For a template or several files they
+            include a hash, which is left out.
+    """
     parts = shape.split(":")
     hashed = parts[0] in (Format.TEMPLATE, Format.FILES)
     return ":".join([parts[0], *parts[2:]]) if hashed else shape
 
 
 def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
-    """Return a notice for each secret whose content settings changed since its newest version.
+    """Return a notice for each secret whose newest version was made with outdated settings.
 
-    The result is by secret name.
+    These settings are the format, field, template and decoding. The result is keyed by secret name.
     """
     return {
         target.secret.name: Hold(
@@ -58,7 +64,10 @@ def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
 
 
 def why_resync_is_impossible(secret: DesiredSecret) -> str:
-    """Return why ``resync`` can never recreate a version of this secret; empty if it can."""
+    """Return why the command ``resync`` cannot work for a secret's source; empty if it can.
+
+    ``resync`` mirrors Vault's current version again, with the format that is configured now.
+    """
     why = secret.source.not_remade
     if not why:
         return ""

@@ -46,8 +46,9 @@ class CopyHolders:
 
     Attributes:
         versions: The secret's versions, newest first.
-        existing: The Docker secrets of its versions, files and aliases that exist in the swarm.
-        in_specs: Ids of those Docker secrets that a service's spec names.
+        existing: The secret's Docker secrets that exist in the swarm: versions, their further
+            files, and aliases.
+        in_specs: Ids of the Docker secrets in ``existing`` that a service's spec names.
         in_state_config: The copies of the versions' labels that the state config has, by version
             id.
     """
@@ -87,9 +88,10 @@ class CopyHolders:
 
     @cached_property
     def copies_for_state_config(self) -> dict[str, str]:
-        """The label copies that the state config should keep while no spec names the secret.
+        """The copies of labels to store in the state config; empty if a spec names the secret.
 
-        A clean-up could then remove all of the secret's Docker secrets, and the copies on them.
+        If no service's spec names any of the secret's Docker secrets, a clean-up could remove them
+        all, together with the copies that they store.
         """
         if self.in_specs:
             return {}
@@ -99,6 +101,11 @@ class CopyHolders:
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
     def _has_irreplaceable_labels(self, version: SecretVersion) -> bool:
+        """Return whether a version's labels must be copied no matter which services use it.
+
+        That is so if the version is already removed, or its credential has yet to be renewed or
+        revoked. It is also so for the newest version, if that is leased or quarantined.
+        """
         if version.removed:
             return True  # it stays until it is pruned
         leased, source = version.leased, version.identity.source
@@ -119,7 +126,7 @@ class CopyHolders:
         return bool(self._aliases) and version in good[:2]
 
     def copy_of(self, version: SecretVersion) -> dict[str, str]:
-        """Return the label that holds a copy of a version's labels, as a dict of one entry.
+        """Return the copy of a version's labels, packed into a single label: {name: value}.
 
         The dict is empty for an adopted version that is itself an alias, which needs no copy.
         """
@@ -180,7 +187,7 @@ class CopyHolders:
 
 
 def label_copies_among(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return those of a Docker secret's labels that are copies of other Docker secrets' labels."""
+    """Return the labels in which a Docker secret stores copies of other Docker secrets' labels."""
     return {
         label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
     }

@@ -21,11 +21,12 @@ def reference_versions_for_damage_check(
 ) -> tuple[SecretVersion, ...]:
     """Return the versions to compare a new value with, to see whether it is newly damaged.
 
-    A flaw, such as an empty password, holds a value back only if these versions lack that flaw.
-    They are the newest version, and the newest without a quarantine. Older versions do not count:
-    an empty value must not pass just because the secret began as a placeholder.
+    These are the newest version, and the newest version without a quarantine. A new value with a
+    flaw, such as an empty password, is held only if they do not have the same flaw. Older versions
+    do not count: an empty value must not pass just because the secret began as a placeholder.
 
-    The result is empty if the value is approved or already mirrored, so that no flaw holds it.
+    The result is empty if the value is approved or already mirrored. It is then never held as
+    damaged.
     """
     if _is_mirrored_or_approved(name, identity, versions, swarm):
         return ()
@@ -45,9 +46,10 @@ def is_damage_approved(
 
 
 def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | None:
-    """Return the stored refusal of a secret's value that looks damaged, such as an empty one.
+    """Return the stored record that a secret's new value was not mirrored since it looks damaged.
 
-    The result is None if there is no such refusal, or if an operator has approved the value.
+    An empty value looks damaged, for example. The result is None if there is no such record, or if
+    an operator has approved the value.
     """
     verdict = swarm.verdicts.get(name)
     if verdict is None or verdict.reason != Reason.CONTENT_DAMAGED:

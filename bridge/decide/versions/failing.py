@@ -39,7 +39,8 @@ def is_stalled_by_crashes(
     """Return whether crashing services are all that keeps a version from becoming good.
 
     Args:
-        former: The secret's older versions. None of them may be in use, or be a rollback target.
+        former: The secret's older versions. The result is False while one of them is in use, or is
+            a rollback target.
     """
     if any(other.id in swarm.used_ids or other.id in swarm.rollback_target_ids for other in former):
         return False  # some services are still moving, or may be rolled back

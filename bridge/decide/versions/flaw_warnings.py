@@ -16,7 +16,7 @@ _STEPS = (Step("write a corrected value", Write(), when="this is no placeholder"
 
 
 def damaged_first_value_warnings(targets: Iterable[SecretTarget]) -> Iterator[Hold]:
-    """Yield a notice for each secret that still has its first value, if that looks damaged."""
+    """Yield a notice for each secret whose value looks damaged and has never been rotated."""
     for target in targets:
         version = target.newest_usable
         if version is None or version.flaws is None or target.create or target.hold:

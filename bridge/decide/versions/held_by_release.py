@@ -16,10 +16,11 @@ from bridge.model.swarm.view import SwarmView
 def updates_held_by_failed_release(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[SecretVersion, Service]]:
-    """Yield (version, service) for each service that lacks a version because its release failed.
+    """Yield (version, service) for each update that waits because the service's release has failed.
 
-    Updating the service would resume the failed release, so the version waits for `retry`, or for
-    the release to work.
+    A release, such as a deploy with a new image, has failed if its tasks do not stay up while the
+    old tasks still run. Giving the service the version would make Swarm continue that release. So
+    the update waits until the release works, or an operator runs `retry`.
 
     Args:
         versions: The versions of one secret, newest first.

@@ -28,11 +28,17 @@ def rollback_reason(request: OperatorRequest) -> str:
 def rollback_requested_after_write(
     write: Identity, versions: Sequence[SecretVersion], pending: OperatorRequest | None = None
 ) -> OperatorRequest | None:
-    """Return the operator's rollback that rules out a Vault version which is not mirrored yet.
+    """Return the rollback that an operator requested after an unmirrored version was written.
 
-    A rollback rules out the versions that were written to Vault before it, even if the bridge had
-    not seen them. The result is None if there is no such rollback, or if a `resume` is pending. It
-    is also None if the version is already mirrored, since its own labels then decide.
+    A rollback quarantines the newer versions that were in Vault at the time, even if the bridge had
+    not seen them yet. The result is None in three cases:
+
+    - There is no such rollback.
+    - A `resume` is pending, which undoes the rollback.
+    - The version is already mirrored, so its own labels say whether it is quarantined.
+
+    Args:
+        write: The version in Vault.
     """
     if any(version.identity == write for version in versions):
         return None
@@ -47,7 +53,10 @@ def rollback_requested_after_write(
 
 
 def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
-    """Return the quarantine labels for a version written before a rollback, but mirrored after."""
+    """Return the labels that quarantine a version which is mirrored after an operator's rollback.
+
+    The version was already in Vault when the operator rolled back, so it must not be rolled out.
+    """
     mark = Quarantine(QuarantineCause.OPERATOR, rollback.at, rollback_reason(rollback))
     return {quarantine_label_name(): mark.write(), OPERATOR_REQUEST: rollback.without_queue.write()}
 
@@ -57,9 +66,11 @@ def unmirrored_vault_versions(
 ) -> list[Identity]:
     """Return the versions in Vault that are newer than the newest mirrored version, newest first.
 
-    `rollback` uses them to find the version to leave. Deleted versions are included: whoever
-    deletes a wrong value and then rolls back wants to leave that value. Versions that an earlier
-    rollback has ruled out are not included, so that a second rollback goes further back.
+    `rollback` needs them to know which version the operator is rolling back from.
+
+    Deleted versions are included: an operator may delete a wrong value, and then roll back from it.
+    Versions that an earlier rollback already covers are left out, so that a second rollback goes
+    further back.
     """
     if not (isinstance(document, KvDocument) and versions):
         return []
@@ -82,17 +93,17 @@ def _is_later_write(write: Identity, other: Identity) -> bool:
 def rollback_with_corrected_target(
     request: OperatorRequest, versions: Sequence[SecretVersion], missed: Sequence[Identity]
 ) -> OperatorRequest | None:
-    """Correct a rollback request whose command did not know Vault's newest version.
+    """Return a rollback request with a newer target, if the command missed a version in Vault.
 
-    Say that v3 is written but not mirrored. The command takes v2 for the version to leave, and
-    chooses v1. The corrected request returns to v2. That happens if the command ran without Vault
-    while no bridge was running, as before `sync`.
+    Say that v3 is in Vault, but is not mirrored. The command assumes that the operator wants to get
+    away from v2, and chooses v1. The corrected request rolls back from v3 to v2 instead.
 
-    The result is None if the request needs no correction.
+    This happens if the command could not read Vault and no bridge was running, for example before a
+    `sync`. The result is None if the request needs no correction.
 
     Args:
-        missed: Vault's versions that are not mirrored yet, including those that never will be
-            because a newer version exists.
+        missed: The versions in Vault that are not mirrored. This includes versions that the bridge
+            will skip because a newer one exists.
     """
     by_name = {version.docker_name: version for version in versions}
     newest_known = by_name.get(request.newest_known or "")

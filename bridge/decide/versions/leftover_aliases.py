@@ -13,7 +13,7 @@ from bridge.model.swarm.view import SwarmView
 
 
 def leftover_aliases(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[str]:
-    """Return the names of the aliases that hold these versions, if nothing else uses them.
+    """Return the names of the aliases that hold ``versions``, if only aliases still use them.
 
     The list is empty while a service's spec or a task has any of the versions.
     """

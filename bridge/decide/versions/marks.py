@@ -55,8 +55,9 @@ def plan_unused_labels(
     """Return the writes that label older versions ``unused``, or drop that label if it is wrong.
 
     Args:
-        has_hand_made: Whether a hand-made Docker secret may hold a former value of the secret's
-            path.
+        has_hand_made: Whether some hand-made Docker secret may have an older value from the
+            secret's Vault path. No version counts as unused then, since it may have that same
+            value.
     """
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
@@ -78,7 +79,10 @@ def plan_unused_labels(
 
 
 def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVersion]:
-    """Return the older versions that the newest has fully replaced, if not yet labelled unused."""
+    """Return the older versions that the newest has fully replaced, unless labelled ``unused``.
+
+    The caller puts that label on them, unless their value is still needed elsewhere.
+    """
     newest, *older = target.mirrors
     if newest.quarantined:
         return []  # services return to an older version
@@ -118,7 +122,7 @@ def _withdraw_unused(version: SecretVersion) -> Annotate:
 def plan_deletion_labels(target: SecretTarget) -> Iterator[Annotate]:
     """Yield the label writes that record which versions are deleted or destroyed in Vault.
 
-    Commands that do not query Vault go by these labels, and so does the leader while Vault is down.
+    Commands that do not query Vault rely on these labels. So does the leader while Vault is down.
     """
     if target.hold and target.hold.reason == Reason.LOOKING_AGAIN:
         return  # a second read has yet to confirm Vault's answer
@@ -138,10 +142,10 @@ def plan_deletion_labels(target: SecretTarget) -> Iterator[Annotate]:
 
 
 def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotate]:
-    """Quarantine the versions that a restore of Vault lost, once a newer one is mirrored.
+    """Return the writes that quarantine the versions which Vault lost when it was restored.
 
     Suppose that the swarm has v7, Vault is restored to v5, and somebody writes a new v6. Services
-    must get v6, although v7 has the higher number.
+    must get v6, although v7 has the higher number. So v7 is quarantined once v6 is mirrored.
     """
     lost_in_restore = target.outlived
     if not lost_in_restore:
@@ -158,7 +162,8 @@ def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotat
 def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[Annotate]:
     """Yield the write that quarantines a static role's password because tasks fail on it.
 
-    The quarantine applies to all services. It frees the role to be rotated for the next password.
+    The quarantine applies to all services. A static role has one password at a time, so services
+    must leave this password before the bridge can rotate the role to get the next one.
     """
     if target.failing:
         why = "tasks fail on it since its bake, and the next password needs its role"
@@ -172,10 +177,14 @@ def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[
 
 
 def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
-    """Drop the labels about services that no longer exist, in one write for each version.
+    """Return the writes that drop labels about removed services, one write for each version.
 
-    A recreated service has another id, so nothing is rolled back. If the removed service had failed
-    on a version, that quarantine stays until a newer version is good (I15).
+    A service that is created again has a new id. The old labels do not apply to it, and cause no
+    rollback.
+
+    One label stays: the quarantine of a version that the removed service failed on. A failed
+    version must not go to other services (I15). That label is dropped once the version is retired
+    or unused, and a newer version is good.
 
     Just before the write, the bridge checks again that the service is gone: the first read may have
     been inconsistent, or have come from a manager that lags.

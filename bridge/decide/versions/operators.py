@@ -62,7 +62,7 @@ from bridge.model.versions.labels import (
 
 @dataclass(frozen=True, slots=True)
 class RequestDecision:
-    """The result of handling operators' requests.
+    """The actions and holds that result from operators' pending requests.
 
     Attributes:
         names: The secrets whose request is carried out or refused in this cycle.
@@ -125,10 +125,10 @@ def _complete_or_refuse_request(
 def _drop_outdated_forget_request(
     name: str, request: OperatorRequest, tree: Tree, context: Context
 ) -> Chain:
-    """Drop a `forget` request for a tree's secret that is still mirrored, or is needed again.
+    """Return the action that drops a `forget` request, because a tree still provides the secret.
 
-    For example, a stack that uses the secret may have been deployed again. The request is dropped
-    only after the tree has been listed again.
+    The secret may also be needed again, for example since a stack that uses it was deployed again.
+    The result is empty until the bridge has listed the tree in Vault after the request.
     """
     # The path may have been deleted just before the request, whose time has only whole seconds.
     if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
@@ -168,7 +168,11 @@ def _evaluate_request(
 
 
 def plan_requests_for_unconfigured_secrets(context: Context) -> list[Chain]:
-    """Carry out the requests for secrets that the configuration does not have."""
+    """Return the actions for operators' requests about secrets that are not in the configuration.
+
+    `forget` removes the versions of such a secret. Once no version is left, any request is dropped,
+    except `adopt`: that may come before the bridge has read the secret's new entry.
+    """
     unmapped = context.unconfigured_versions
     actions: list[RemoveSecret | Annotate | NoteState] = []
     for name in sorted(unmapped):
@@ -186,10 +190,10 @@ def plan_requests_for_unconfigured_secrets(context: Context) -> list[Chain]:
 def _plan_forget(
     name: str, versions: Sequence[SecretVersion], context: Context
 ) -> tuple[RemoveSecret | Annotate, ...]:
-    """Return the removals for a ``forget`` request on a secret that left the configuration.
+    """Return the actions that carry out ``forget`` for a secret that is no longer configured.
 
-    A version stays while anything refers to it. A hand-made one that Vault lacks is never removed;
-    it only loses the bridge's labels.
+    They remove the versions that nothing refers to. An adopted version whose value is not in Vault
+    is never removed; it only loses the bridge's labels.
     """
     swarm = context.swarm
     if not swarm.pending_request(RequestCommand.FORGET, name):
@@ -224,7 +228,10 @@ def _plan_forget(
 
 
 def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
-    """Return the hold that reports a refused request, until a new request replaces that request."""
+    """Return the hold that reports why an operator's request was refused; None if none was.
+
+    The hold lasts until a new request for the secret replaces the refused one.
+    """
     name = target.secret.name
     request = swarm.wishes.get(name)
     if request is None or not request.refused:
@@ -238,7 +245,10 @@ def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
 
 
 def _steps_after_refusal(target: SecretTarget, request: OperatorRequest) -> Steps:
-    """Return what an operator can do instead of a refused request; empty if the usual steps fit."""
+    """Return advice for an operator whose request was refused.
+
+    The result is empty if the standard advice for a refused request applies.
+    """
     match request.do:
         case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
@@ -321,7 +331,11 @@ def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annota
 def _allow_withheld_version(
     target: SecretTarget, version: SecretVersion, request: OperatorRequest
 ) -> Iterator[Annotate]:
-    """Yield the write that lets services have a withheld version that an operator chose (I15)."""
+    """Yield the label write that lets services get a withheld version which `rollback` has named.
+
+    The bridge by itself gives such a version to no service, but an operator may override that
+    (I15).
+    """
     if withheld := target.why_withheld(version):
         yield Annotate.for_version(
             version,
@@ -338,9 +352,10 @@ _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
 def _check_resync_request(
     target: SecretTarget, request: OperatorRequest
 ) -> tuple[Annotate, ...] | str | None:
-    """Check on a ``resync``: return () if done, a message if refused, or None while it waits.
+    """Return the state of a ``resync`` request: () if done, a message if refused, None if waiting.
 
-    It is done once Vault's current version is mirrored with the configured content.
+    The request is done once Vault's current version is mirrored with the format and other content
+    settings that are configured now.
     """
     obstacle, shape = target.secret.source.not_remade, target.secret.content.shape
     if obstacle:
@@ -361,13 +376,14 @@ def _check_resync_request(
 
 
 def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | str | None:
-    """Check whether `resync` has produced a usable Docker secret of Vault's current version.
+    """Return the outcome of `resync`, which mirrors Vault's current version with new settings.
 
-    Return () if it has, an error message if that Docker secret is quarantined, and None while it is
-    still awaited.
+    The result is () if the new Docker secret exists and is usable, an error message if it is
+    quarantined, and None if it does not exist yet.
 
     Args:
-        shape: The content settings that the Docker secret must have been made with.
+        shape: The format and other content settings that the Docker secret must have been made
+            with.
     """
     copies = [v for v in target.mirrors if v.identity == target.current and v.shape == shape]
     if any(version == target.newest_usable and not version.asides for version in copies):
@@ -384,11 +400,12 @@ def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | s
 def _plan_rotate(
     target: SecretTarget, request: OperatorRequest
 ) -> tuple[Annotate, ...] | str | None:
-    """Return the label writes for a `rotate` request, or the reason why it is refused.
+    """Return what a `rotate` request needs next, or the reason why it is refused.
 
-    With `--now` or `--revoke-first`, the writes mark former generations for early revocation. Once
-    there is nothing to write, the result is None while the new generation is awaited, and () when
-    it exists.
+    - Label writes: `--now` or `--revoke-first` was given, and former generations have yet to be
+      labelled for early revocation.
+    - None: nothing is left to write, but the new generation is not issued yet.
+    - An empty tuple: the new generation exists, so the request is done.
     """
     if not target.secret.leased:
         name, source = target.secret.name, target.secret.source
@@ -409,7 +426,11 @@ def _plan_rotate(
 
 
 def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -> Annotate | None:
-    """Return the write that marks a generation for revocation without grace; None if needless."""
+    """Return the write that labels a generation for revocation without grace.
+
+    The result is None unless the request has `--now` or `--revoke-first`. It is also None if the
+    generation is labelled already, has expired or was revoked.
+    """
     leased = version.leased
     if leased is None or leased.ended:
         return None
@@ -466,10 +487,11 @@ def _quarantine_action(
 def _label_remembering_failure(
     version: SecretVersion, service_ids: Collection[str], request: OperatorRequest
 ) -> dict[str, str]:
-    """Return the label that remembers a version's failure after an operator's request.
+    """Return the label that records that a version once failed, if a request would erase that fact.
 
-    It is needed if the request drops or replaces a quarantine that a failure caused, since the
-    version may fail again. Otherwise the dict is empty.
+    An operator's request may drop or replace a quarantine that a failure caused. The bridge must
+    still know of the failure, since the version may fail again. The dict is empty if none of the
+    quarantines for ``service_ids`` comes from a failure.
     """
     marks = (version.asides.get(service_id) for service_id in service_ids)
     return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
@@ -489,10 +511,13 @@ def _lift_quarantines(
 def _plan_retry(
     target: SecretTarget, request: OperatorRequest, swarm: SwarmView
 ) -> tuple[Annotate, ...]:
-    """Return the label writes that retry failed versions, and resume blocked rollouts at once.
+    """Return the label writes that carry out an operator's `retry`.
 
-    If somebody moved a service off a version by hand, its rollout record is dropped, so that the
-    bridge updates the service again.
+    - Quarantines that come from failures are lifted.
+    - Rollouts that are labelled as blocked continue at once.
+    - If somebody moved a service off a version by hand, the rollout record is dropped, so that the
+      bridge updates the service again.
+    - Updates that waited because of a service's failed release may go ahead.
     """
     why = "an operator wants it tried again"
     blocked = (version for version in target.mirrors if version.blocks)
@@ -539,10 +564,11 @@ def _plan_retry(
 
 
 def _failed_rollout_labels(version: SecretVersion, swarm: SwarmView) -> set[str]:
-    """Return the names of the labels that record failed rollouts which were rolled back.
+    """Return the label names of a version's rollout records for services that were rolled back.
 
-    ``retry`` drops them with the quarantine. If such a record stayed, the bridge would judge
-    Swarm's old rollback again, instead of starting a new try.
+    Only services that failed on the version count. ``retry`` drops their records together with the
+    quarantine. Otherwise the bridge would take Swarm's old rollback for a new failure, instead of
+    trying the version again.
     """
     labels = set()
     for service_id, mark in version.asides.items():

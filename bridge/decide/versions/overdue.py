@@ -30,7 +30,7 @@ from bridge.model.versions.source import Identity
 
 @dataclass(frozen=True, slots=True)
 class MaxAgeDeadline:
-    """The time at which the content that a secret's tasks use exceeds ``max_age``.
+    """The time at which the value that a secret's tasks use becomes older than ``max_age``.
 
     Attributes:
         overdue_at: The time from which the secret is overdue for rotation, seconds since the epoch.
@@ -74,10 +74,10 @@ def _describe_content(version: SecretVersion, content: ContentDates) -> str:
 def _steps_for_overdue_secret(
     target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
 ) -> Steps:
-    """Return the steps that an operator can take to clear the notice of an overdue secret.
+    """Return advice for an operator whose secret has a value older than ``max_age``.
 
     Args:
-        too_old: Content of this time or before is overdue.
+        too_old: The time ``max_age`` ago. A value that was written then or earlier is overdue.
     """
     current = next((v for v in target.mirrors if v.identity == target.current), used)
     content = dates[current.id]
@@ -99,7 +99,10 @@ def _steps_for_overdue_secret(
 def oldest_running_content_date(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
-    """Return when the oldest content in a live task was written; None if no task runs a version."""
+    """Return the oldest content date among the versions that running or starting tasks have.
+
+    The result is None until some task with one of the versions is actually running.
+    """
     if not _has_running_task(versions, world):
         return None
     dates = content_dates_by_version(versions, world, ageless)
@@ -110,9 +113,10 @@ def oldest_running_content_date(
 def _version_with_oldest_content(
     versions: Iterable[SecretVersion], dates: Mapping[str, ContentDates], world: World
 ) -> SecretVersion | None:
-    """Return the version with the oldest content among those that live tasks have.
+    """Return the version with the oldest content among those that running or starting tasks have.
 
-    This need not be the lowest version: `vault kv rollback` writes old content as a new version.
+    This need not be the version with the lowest number: `vault kv rollback` writes old content as a
+    new version.
     """
     live = (version for version in versions if version.id in world.swarm.live_ids)
     return min(live, key=lambda v: (parse_nanoseconds(dates[v.id].created), v.order), default=None)

@@ -27,8 +27,8 @@ def protected_rollback_target_ids(
 ) -> frozenset[str]:
     """Return the ids of a secret's rollback targets, which are never pruned.
 
-    These are the newest version that is not quarantined for all services, and for each service
-    with a quarantine, the newest version that it may have.
+    One is the newest version that is not quarantined for all services. A service for which some
+    version is quarantined adds another: the newest version that this service may still have.
 
     Args:
         versions: The secret's mirrored versions, newest first.
@@ -60,16 +60,17 @@ class Pruning:
 
 
 def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: float) -> Pruning:
-    """Return the removals of a secret's versions that are due.
+    """Return which of a secret's versions to remove now, and when further ones become removable.
 
-    1. A needed version stays: see ``SwarmView.needed_ids`` (I1). So does a hand-made one that Vault
-       lacks, since nobody could recreate it.
+    1. A version stays while a spec, a previous spec, an open rollout or an unfinished task needs it
+       (I1): see ``SwarmView.needed_ids``. An adopted version whose value is not in Vault stays too,
+       since nobody could recreate it.
     2. Rollback targets stay: see ``protected_rollback_target_ids`` and
        ``_newest_good_version_ids``.
-    3. A version that was destroyed in Vault is removed early: its value must be kept nowhere. If
-       some of its files are needed, only the other files are removed.
-    4. Of the rest, the newest stay (see ``_retained_version_ids``), and those younger than
-       ``min_age``.
+    3. A version that was destroyed in Vault is removed early, since no copy of its value may
+       remain. If some of its files are needed, only the other files are removed.
+    4. Any other version stays if it is among the newest (see ``_retained_version_ids``), or is
+       younger than ``retain.min_age``.
     """
     if _is_too_early_to_prune(target, swarm):
         return Pruning((), ())
@@ -113,10 +114,10 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
 def _version_ids_that_sealed_vault(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> set[str]:
-    """Return the ids of the versions whose labels record that their rollout sealed Vault.
+    """Return the ids of the versions whose failed rollout to Vault's own service left Vault sealed.
 
-    Those labels hold back further updates of Vault's own service, so the versions must stay. A
-    destroyed KV version is left out.
+    These versions must not be pruned, since their labels prevent further updates of that service. A
+    destroyed KV version is left out, since no copy of its value may remain.
     """
     sealing = versions_that_sealed_vault(target.mirrors, swarm)
     # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
@@ -124,10 +125,13 @@ def _version_ids_that_sealed_vault(
 
 
 def _newest_good_version_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the newest good version and of the newest that is known to work.
+    """Return the ids of the newest good version, and of the newest version that is known to work.
 
-    A version is left out if services may not return to it. ``retain.versions`` alone would not keep
-    these two: while no service runs the secret, any number of untried versions may follow them.
+    They can differ while the newest good version is not confirmed. Either is left out if it is
+    withheld.
+
+    ``retain.versions`` alone would not protect them from pruning: while no service runs with the
+    secret, any number of untried versions may follow them.
     """
     good = [v for v in target.mirrors if v.is_rollout_complete and not v.is_quarantined_for_all]
     served = [version for version in good if version.counts_as_working]
@@ -136,10 +140,10 @@ def _newest_good_version_ids(target: SecretTarget) -> set[str]:
 
 
 def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[str]:
-    """Return the id of the version that ``rollback`` would choose, so that it is not pruned.
+    """Return a set with the id of the version that ``rollback`` would choose, to keep that version.
 
-    Versions that are deleted in Vault could otherwise use up ``retain.versions``. The set is empty
-    if only one version is retained.
+    Otherwise it could be pruned while newer versions that are deleted in Vault count towards
+    ``retain.versions``. The set is empty if that setting keeps only one version.
     """
     if retain.versions <= 1:
         return set()
@@ -148,10 +152,10 @@ def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[st
 
 
 def _valid_generation_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the generations that are not yet marked as expired or revoked.
+    """Return the ids of the generations that are not yet labelled as expired or revoked.
 
-    They must not be pruned. A static role's former password is invalidated by rotating the role,
-    and without the generation's Docker secret the bridge would not know to do that.
+    They must not be pruned. For example, a static role's former password works until the bridge
+    rotates the role. Only the generation's Docker secret tells the bridge that it still has to.
     """
     return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
@@ -167,9 +171,10 @@ def _file_removals_of_destroyed_versions(
 def _file_removals(
     version: SecretVersion, newest: SecretVersion, swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
-    """Yield removals for the unneeded files of a destroyed version that has several files.
+    """Yield removals for the unneeded files of a version that was destroyed in Vault.
 
-    No file is removed until the version is declared unused.
+    This applies to a version with several files, each of which is a Docker secret. No file is
+    removed until the version is declared unused.
     """
     if not version.file or not version.unused:
         return
@@ -196,8 +201,8 @@ def _file_removals(
 def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret]:
     """Return removals for Docker secrets left over from a half-created or removed version.
 
-    A version with several files has one Docker secret for each. Removing the leftovers frees names
-    that the same plan may need for new versions.
+    A version with several files has one Docker secret for each file. Removing the leftovers frees
+    their names, which new versions may need in the same cycle.
     """
     return [
         RemoveSecret(
@@ -213,16 +218,22 @@ def orphaned_file_removals(instance: str, swarm: SwarmView) -> list[RemoveSecret
 
 
 def _unneeded_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[SecretVersion]:
-    """Return the versions that nothing needs and that may be removed, in the given order (I1)."""
+    """Return the versions that are safe to remove, in the given order.
+
+    A version is left out while a spec, a previous spec, an open rollout or an unfinished task needs
+    it (I1). It is also left out if it is hand-made and not in Vault, or its lease may still be
+    valid.
+    """
     needed = swarm.needed_ids
     versions = (v for v in versions if v.removed or not v.identity.is_hand_made)
     return [v for v in versions if v.id not in needed and not _has_live_lease(v)]
 
 
 def _has_live_lease(version: SecretVersion) -> bool:
-    """Return whether a version has a lease or certificate that the bridge must still track.
+    """Return whether a version has a lease or certificate that may still be valid.
 
-    The version's labels are the only record of it, so the version must not be pruned.
+    Only the version's labels record the lease id or serial number. The bridge needs that to check
+    or revoke the credential, so the version must not be pruned.
     """
     return version.leased is not None and version.leased.is_tracked
 
@@ -230,10 +241,15 @@ def _has_live_lease(version: SecretVersion) -> bool:
 def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether it is too early to remove any version of a secret.
 
-    1. Vault's current version is unknown, or not mirrored (I9).
-    2. A service changed while the swarm was read, so its references are unknown.
-    3. A service is between two versions: its rollout is open. A rollout that stays blocked does
-       not count, since it may never end. It protects only the versions that it needs (I8).
+    That is so in three cases:
+
+    1. Vault's current version is unknown, or not mirrored. A path that is missing or unreadable in
+       Vault must cause no removal (I9).
+    2. A service changed while the swarm was read, so it is unknown which versions it uses.
+    3. A rollout of one of the versions is open, and can still proceed or roll back.
+
+    A rollout that is stuck may never end, and must not hold up all pruning (I8). Only the versions
+    that it needs are kept.
     """
     if target.current is None or target.hold or target.create or swarm.is_inconsistent:
         return True
@@ -247,8 +263,8 @@ def _retained_version_ids(
 ) -> frozenset[str]:
     """Return the ids of the newest versions, which the setting ``retain.versions`` keeps.
 
-    That many are kept from each of three lists: all versions, the usable versions, and the usable
-    versions without any failure or quarantine.
+    With ``retain.versions: 3``, these are the three newest of all versions, the three newest usable
+    versions, and the three newest usable versions without any failure or quarantine.
     """
     # Services are rolled back to these, and a redeployed service begins with the newest of them.
     usable = [v for v in versions if v.id not in target.ended and not v.is_quarantined_for_all]

@@ -33,7 +33,13 @@ _UNCONFIGURED_SECRET_RULE = "name"  # noqa: S105 a message, not a value
 def request_refused_by_guard(
     secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
 ) -> OperatorRequest | None:
-    """Return an ``adopt`` request marked as refused, if the guard has refused one of its writes."""
+    """Return an ``adopt`` request marked as refused, if the guard has refused one of its writes.
+
+    The result is None otherwise, and for any other command.
+
+    Args:
+        notes: The label writes that carry out the request.
+    """
     if request.do != RequestCommand.ADOPT:
         return None
     for note in notes:
@@ -77,10 +83,11 @@ def _advice_for_guard_refusal(secret: DesiredSecret, docker_name: str) -> str:
 
 
 def with_adoptions_retried(world: World, desired: Desired) -> World:
-    """Return the world with refused adoptions pending again, if they may succeed now.
+    """Return ``world`` with refused ``adopt`` requests made pending again, if they may succeed now.
 
-    This applies to adoptions that the guard refused, once ``adopt_names`` has changed or the
-    hand-made Docker secrets are gone.
+    A request that the guard refused is tried again once the secret's ``adopt_names`` has changed.
+    It also becomes pending once its hand-made Docker secrets are gone, and then ends without a
+    write.
     """
     requests = world.swarm.wishes
     if all(request.refused_with is None for request in requests.values()):

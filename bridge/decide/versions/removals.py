@@ -13,9 +13,9 @@ from bridge.model.reasons import Reason
 
 
 def removal_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
-    """Return a notice for each secret whose current version or rollback target was removed.
+    """Return a notice for each secret whose current version or rollback target somebody removed.
 
-    The result is by secret name.
+    The result is keyed by secret name.
     """
     notices = {}
     for target in targets:

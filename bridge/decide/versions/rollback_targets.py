@@ -19,12 +19,13 @@ def rollback_targets(
 ) -> list[SecretVersion]:
     """Return the usable versions that are older than ``current``, in order of preference.
 
-    Newer versions come first, as in ``versions``. But a version that has failed comes last, unless
-    the service to roll back has baked on it.
+    Newer versions come first, as in ``versions``. Versions that have failed are moved to the end. A
+    failed version keeps its place if the service that is being rolled back has baked on it.
 
     Args:
-        current: The version to leave; None if it is not mirrored yet.
-        facts_of: Returns the facts about a version, including the service that would get it.
+        current: The version to roll back from; None if it is not mirrored yet.
+        facts_of: A function that returns a version's ``VersionFacts``. These also name the service
+            that is being rolled back.
     """
     sound, failed = [], []
     for version in versions:

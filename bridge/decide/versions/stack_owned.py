@@ -16,9 +16,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def stack_labels_to_drop(docker_secret: DockerSecret) -> frozenset[str]:
-    """Return the label that ties a Docker secret to a stack, as a set of label names to drop.
+    """Return a set with the name of the label that ties a Docker secret to a stack.
 
-    The set is empty if the Docker secret belongs to no stack.
+    `docker stack rm` removes the Docker secret unless that label is dropped. The set is empty if
+    the Docker secret belongs to no stack.
     """
     return frozenset({STACK_LABEL}).intersection(docker_secret.labels)
 

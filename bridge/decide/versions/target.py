@@ -66,29 +66,32 @@ class SecretTarget:
 
     Attributes:
         mirrors: The mirrored versions from the configured source, newest first.
-        others: The other mirrored versions: the configured source changed, or a restore of Vault
-            lost them.
+        others: The mirrored versions that come from a formerly configured source, or that Vault
+            lost when it was restored.
         vault_version: Vault's current version number, or that of the newest generation; None if
             Vault gave no answer.
         current: Vault's current version; None if there is no readable one.
         destroyed: Ids of the versions that are destroyed in Vault, or whose credential is no longer
             valid.
-        deletions: The versions that were deleted or destroyed in Vault, by id.
-        outlived: The versions that a restore of Vault lost, and that are not quarantined for that
-            yet.
-        failing: A generation to quarantine now, so that its static role becomes free.
+        deletions: For each version that was deleted or destroyed in Vault, which of the two; by id.
+        outlived: The versions that Vault lost when it was restored, and that have yet to be
+            quarantined for that reason.
+        failing: A static role's password that tasks fail on. It is to be quarantined now, so that
+            the role can be rotated.
         ended: Ids of the generations that no further service may get.
-        presumed_expired_ids: Ids of the generations past their last known expiry, which Vault has
-            yet to confirm. They only excuse failing tasks.
-        unproven: The holds of generations that no service may get yet, by id.
-        urgent: The reasons why services must leave generations now, by id.
+        presumed_expired_ids: Ids of the generations that are past their last known expiry, although
+            Vault has not confirmed that they expired. The only effect is that failures of tasks
+            that have them are not blamed on a new version.
+        unproven: For each generation that no service may get yet, the hold that says why; by id.
+        urgent: For each generation that services must leave at once, the reason; by id.
         create: The action that creates the next version; None if none is due.
-        hold: The reason why Vault's current version is not the target.
-        is_rotation_unfinished: Whether a request for a new generation would wait for the rollout of
-            the newest.
+        hold: The reason why the secret cannot get Vault's current version; None if it can.
+        is_rotation_unfinished: Whether a request for a new generation would have to wait until the
+            newest generation is rolled out.
         unread: Whether a Docker secret that could not be parsed may be a version of this secret. No
             service is updated then.
-        not_remade: The reason why an operator's ``resync`` does not recreate the current version.
+        not_remade: The reason why the current version cannot be mirrored again, although an
+            operator has requested that with ``resync``.
     """
 
     secret: DesiredSecret
@@ -112,16 +115,20 @@ class SecretTarget:
 
     @property
     def all_versions(self) -> tuple[SecretVersion, ...]:
-        """All mirrored versions, with those of a former source or lost in a Vault restore last."""
+        """All mirrored versions of the secret: ``mirrors``, followed by ``others``.
+
+        So versions from a formerly configured source, or lost in a restore of Vault, come last.
+        """
         return (*self.mirrors, *self.others)
 
     own = all_versions  # released name
 
     @property
     def newest_usable(self) -> SecretVersion | None:
-        """The newest version that is neither a withheld generation nor quarantined for all.
+        """The newest version from the configured source that is still usable; None if none is.
 
-        Only versions from the configured source count. It is None if there is no such version.
+        This skips versions that are quarantined for all services, and generations that no further
+        service may get.
         """
         for version in self.mirrors:
             if not version.is_quarantined_for_all and version.id not in self.ended:
@@ -132,7 +139,10 @@ class SecretTarget:
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
-        """The versions that an operator's latest `rollback` quarantined for all, newest first."""
+        """The versions that an operator's latest `rollback` moved away from, newest first.
+
+        The rollback has quarantined them for all services.
+        """
         versions = []
         for version in self.mirrors:
             if version.rolled_back:
@@ -143,7 +153,7 @@ class SecretTarget:
 
     @property
     def operator_rollback_target(self) -> SecretVersion | None:
-        """The version that an operator's latest rollback led to; None if there is none."""
+        """The version that an operator's latest `rollback` returned to; None if there is none."""
         below_rollback = False
         for version in self.mirrors:
             if version.rolled_back:
@@ -155,22 +165,27 @@ class SecretTarget:
     chosen = operator_rollback_target  # released name
 
     def deletion_of(self, version: SecretVersion) -> Deletion:
-        """Return whether Vault has deleted or destroyed a version, as a ``Deletion``.
+        """Return a version's state in Vault: deleted, destroyed or neither.
 
-        A deletion does not count if an operator accepted it when rolling back to the version.
+        A deletion is ignored if an operator has rolled back to the version in spite of it.
         """
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
-        """Return whether a version is deleted in Vault, and whether its credential is unusable.
+        """Return the facts, besides its labels, that decide whether a version is withheld.
 
-        These facts help to decide whether the version is withheld.
+        They say whether it is deleted or destroyed in Vault, and whether its credential is
+        unusable.
         """
         deletion = self.deletions.get(version.id, Deletion.NONE)
         return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.ended)
 
     def why_withheld(self, version: SecretVersion) -> str | None:
-        """Return why the bridge gives a version to no further service (I15); None if it may."""
+        """Return why a version is withheld; None if it is not.
+
+        No service is rolled forward to a version that is deleted, destroyed or retired (I15).
+        Quarantines are not checked here.
+        """
         cause = withholding_cause(version, HandoutPurpose.ROLLOUT, self.facts_of(version))
         return f"{version.docker_name} {cause.value}" if cause else None
 
@@ -184,11 +199,11 @@ class SecretTarget:
         return next((other for other in targets if other.counts_as_working), None)
 
     def ids_quarantined_by_adoption(self, service_id: str) -> set[str]:
-        """Return the ids of the versions that are kept from a service only to spare it a restart.
+        """Return the ids of the versions that an adoption has quarantined for a service.
 
-        If a service uses an older Docker secret when that is adopted, the newer versions are
-        quarantined for the service. The bridge does not update the service to them. If the service
-        gets one in another way, the bridge does not roll it back.
+        Say that `db_v1` and `db_v2` are adopted while the service has `db_v1`. `db_v2` is then
+        quarantined for the service, only so that the adoption does not restart it. If the service
+        gets `db_v2` in another way, such as a deploy, the bridge does not roll it back.
         """
         return ids_quarantined_by_adoption(self.mirrors, service_id)
 
@@ -228,7 +243,10 @@ class SecretTarget:
     for_service = version_for_service  # released name
 
     def _is_unproven_with_good_fallback(self, version: SecretVersion, service_id: str) -> bool:
-        """Return whether no service has baked on a version, while an older good one is usable."""
+        """Return whether a version is unproven, and the service could get an older good one.
+
+        Unproven means that the version is not good, and that no service has baked on it.
+        """
         if version.leased:
             return False  # the older credential expires sooner
         if version.is_rollout_complete or version.baked_anywhere:
@@ -246,7 +264,11 @@ class SecretTarget:
     before_rollback = version_before_rollback  # released name
 
     def suspect_version_to_try(self, service_id: str) -> SecretVersion | None:
-        """Return the newest version if it is a suspect that a service has yet to try alone."""
+        """Return the newest version if it is a suspect that gets another try on a service; or None.
+
+        A suspect failed together with another change. So it is tried once more, with no other
+        change in the same update.
+        """
         if not self.mirrors:
             return None
         newest = self.mirrors[0]
@@ -296,10 +318,11 @@ def find_target(
 def _current_version_in_vault(
     secret: DesiredSecret, vault: VaultView, now: float
 ) -> tuple[int | None, Identity | None, Hold | None]:
-    """Return the number and identity of Vault's current version, and a hold if it is unusable.
+    """Return (number, identity, hold) for a secret's current version in Vault.
 
-    With a hold, the identity is None. Identity and hold are both None if the source has no current
-    version to mirror.
+    - If the version can be mirrored, the hold is None.
+    - If it is unreadable or unusable, the identity is None, and the hold says why.
+    - If the source has no current version to mirror, identity and hold are both None.
     """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
@@ -329,11 +352,13 @@ def _deletions_seen_before_outage(
     memory: Memory,
     now: float,
 ) -> dict[str, Deletion]:
-    """Return the deletions implied by a path that was missing just before Vault went down.
+    """Return the versions that count as deleted since their path was missing before a Vault outage.
 
-    The result is by version id, and empty while Vault answers. These deletions come from memory,
-    because they may not have reached a label. No label is written before a second read confirms the
-    missing path, or while many paths are missing at once.
+    The result is keyed by version id, and is empty while Vault answers.
+
+    During an outage the bridge normally takes deletions from the versions' labels. But these labels
+    are not written until a second read confirms that the path is missing, nor while many paths are
+    missing at once. So this takes Vault's last answer from memory.
     """
     confirmation = memory.second_looks.get(secret.name)
     document = vault.result_for(secret.source)
@@ -349,7 +374,7 @@ def _deletions_seen_before_outage(
 
 
 def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
-    """Return a version's deletion state from Vault's answer, or else from the version's label."""
+    """Return whether a version is deleted or destroyed, as Vault says or else as its label says."""
     if version.deletion == Deletion.DESTROYED:
         return version.deletion  # final, even if a restore of Vault brings the version back
     if vault.inferred:
@@ -362,9 +387,10 @@ def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> 
 def _target_for_current_version(
     target: SecretTarget, current: Identity, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
-    """Add the action that mirrors Vault's current version to a target, or a hold if it cannot be.
+    """Return ``target`` with the action that mirrors Vault's current version, if that is needed.
 
-    Usually that version is mirrored already, and the target is returned unchanged.
+    Usually that version is mirrored already, and ``target`` is returned unchanged. If the version
+    cannot be mirrored, ``target`` gets a hold instead.
     """
     secret = target.secret
     order = current.order
@@ -400,13 +426,13 @@ def _with_create_action(
     swarm: SwarmView,
     memory: Memory,
 ) -> SecretTarget:
-    """Add the action that creates a Docker secret for Vault's current version to a target.
+    """Return ``target`` with the action that creates a Docker secret for Vault's current version.
 
-    If the Docker secret cannot be created, the target gets the reason instead.
+    If the Docker secret cannot be created, ``target`` gets the reason instead.
 
     Args:
-        copies: The Docker secrets that this Vault version already has. If there are any, an
-            operator's `resync` has asked for another.
+        copies: The Docker secrets that already mirror this Vault version. There are some only if an
+            operator has run `resync`, to mirror it again with changed settings.
     """
     remade = copies[0].remade + 1 if copies else 0
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
@@ -427,8 +453,8 @@ def _with_create_action(
 def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
     """Return whether a version must be mirrored again, because its Docker secrets were removed.
 
-    That is so if all its files are gone, or a file that a service still has to get. A quarantined
-    version is never recreated.
+    That is so if all its files were removed. It is also so if one file was removed that a service
+    has yet to get. A quarantined version is never recreated.
     """
     if version.quarantined:
         return False  # its replacement would be tried again (I11)
@@ -445,11 +471,11 @@ def _files_services_need(
 ) -> Iterator[str]:
     """Yield the names of a version's files that some service has yet to get.
 
-    A service needs each file that it still has from an older version.
+    A service has yet to get each file that it still has from an older version.
 
-    A version has one Docker secret for each file, and the first holds the version's labels. If that
-    one was removed, each service in the secret's entry also needs the configured files that it does
-    not have from this version.
+    Further files count if the version's first Docker secret, which holds its labels, was removed.
+    Each listed service then also needs every file that the entry gives it, unless it already has
+    that file from this version.
     """
     for other in swarm.versions_of(version.instance, version.secret):
         if other.order < version.order:
@@ -467,7 +493,10 @@ def _files_services_need(
 def _with_removed_version_recreated(
     target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
-    """Return the target with the action that recreates the removed current version, or a hold."""
+    """Return ``target`` with the action that mirrors Vault's current version again after a removal.
+
+    If the Docker secret cannot be created, ``target`` gets a hold instead.
+    """
     # If nothing is left of it, the new Docker secret takes its name and its place.
     remade = version.remade if version.is_gone else version.remade + 1
     creation = _create_action_or_hold(target, version.identity, remade, instance, swarm, memory)
@@ -518,10 +547,16 @@ def missing_service_message(
 def _is_resync_due(
     secret: DesiredSecret, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    """Return whether a pending `resync` still has to recreate Vault's current version.
+    """Return whether Vault's current version has yet to be mirrored again for a pending `resync`.
 
-    It has to unless one of ``copies``, that version's existing Docker secrets, was made with the
-    content settings that are configured now, and is either the newest usable one or quarantined.
+    `resync` asks for a Docker secret with the format and other content settings that are configured
+    now. No further one is created if such a Docker secret exists, and one of these holds:
+
+    - It is the newest usable Docker secret of that Vault version, so the request is fulfilled.
+    - It is quarantined, so the same content would fail again.
+
+    Args:
+        copies: The existing Docker secrets that mirror Vault's current version, newest first.
     """
     request = swarm.pending_request(RequestCommand.RESYNC, secret.name)
     if request is None or request.shape != secret.content.shape:
@@ -548,7 +583,8 @@ def _create_action_or_hold(
     """Return the action that mirrors a version, or the hold that says why it cannot be mirrored.
 
     Args:
-        remade: How often this Vault version has been recreated; 0 for its first Docker secret.
+        remade: 0 for the first Docker secret that mirrors this Vault version, 1 for the second, and
+            so on.
     """
     secret = target.secret
     verdict = content_refusal_for(secret, current, swarm, memory)
@@ -575,7 +611,7 @@ def _create_action_or_hold(
 
 
 def _is_own_version_or_file(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
-    """Return whether a Docker secret is a version of this instance, or a file of one."""
+    """Return whether a Docker secret is a version, or a version's file, of this instance."""
     if holder.labels.get(INSTANCE) != instance:
         return False
     return holder.id in swarm.version_by_id or is_extra_file_of_version(holder.labels)
@@ -602,7 +638,12 @@ def _create_action(
 def _as_resync_action(
     action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
 ) -> CreateSecret:
-    """Turn the action that creates a version into the action that recreates it for ``resync``."""
+    """Return a create action, adapted to mirror a Vault version again for an operator's ``resync``.
+
+    Args:
+        remade: How many times the Vault version has been mirrored before.
+        former: The existing Docker secret to compare the new bytes with, if any.
+    """
     requester = requested_by_label(swarm.wishes.get(action.secret), RequestCommand.RESYNC)
     number = action.identity.version
     return replace(
@@ -617,10 +658,14 @@ def _as_resync_action(
 def _version_to_compare_for_resync(
     target: SecretTarget, copies: Sequence[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
-    """Return the existing Docker secret of a version that `resync` compares the new bytes with.
+    """Return the existing Docker secret that `resync` can keep if the new bytes turn out the same.
 
-    If the bytes are equal, `resync` need not create another Docker secret. The result is None if
-    equal bytes would not suffice: the existing one was removed, or has another template driver.
+    `resync` mirrors a Vault version again with changed settings, but creates nothing if the bytes
+    do not change. The result is None if a new Docker secret is needed in any case: the existing one
+    was removed, or has another template driver.
+
+    Args:
+        copies: The Docker secrets that already mirror that Vault version, newest first.
     """
     usable = target.newest_usable
     former = usable if usable is not None and usable in copies else copies[0]
@@ -655,7 +700,10 @@ def _name_taken_hold(
 def secret_occupying_name(
     secret: DesiredSecret, docker_name: str, instance: str, swarm: SwarmView
 ) -> DockerSecret | None:
-    """Return the Docker secret that occupies a new version's name, or that of one of its files."""
+    """Return an existing Docker secret whose name a new version would need; None if there is none.
+
+    The version needs ``docker_name``, and one more name for each further file.
+    """
     parts = docker_names_of_extra_files(
         secret.name, list(secret.content.by_file), docker_name
     ).values()
@@ -668,10 +716,10 @@ def secret_occupying_name(
 def content_refusal_for(
     secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
 ) -> ContentVerdict | None:
-    """Return the record that a Vault version's content was refused; None if it was not.
+    """Return the record that the bridge refused to mirror a Vault version because of its content.
 
-    The record comes from memory or the state config. It counts only if the content was checked with
-    the settings that the secret has now.
+    The record comes from memory or the state config. The result is None if there is no record, or
+    if the secret's format or other content settings have changed since the refusal.
     """
     for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
         if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:

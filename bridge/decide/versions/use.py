@@ -32,8 +32,9 @@ def version_ids_with_needed_value(
     """Return the ids of the older versions whose value is in use, or may be needed again.
 
     Args:
-        has_hand_made: Whether a hand-made Docker secret may hold a former value of the versions'
-            path.
+        has_hand_made: Whether some hand-made Docker secret may have an older value from the same
+            Vault path. All older versions count as needed then, since any of them may have that
+            value.
     """
     if has_hand_made:
         return {version.id for version in older}  # the hand-made value may equal any of them
@@ -87,7 +88,7 @@ def has_repeated_task_failures(version: SecretVersion, swarm: SwarmView, now: fl
 def repeatedly_failing_tasks(
     version: SecretVersion, swarm: SwarmView, now: float
 ) -> Iterator[Task]:
-    """Yield the tasks that recently failed on a version, in a slot with repeated failures."""
+    """Yield the tasks that have just failed on a version, if their replica keeps failing."""
     for history in swarm.task_histories_using_secret(version.id):
         yield from history.failures_delaying_success(version.id, now)
 
@@ -102,9 +103,10 @@ def may_be_in_crash_loop(version: SecretVersion, swarm: SwarmView, now: float) -
 def tasks_that_may_hide_crashes_on(
     version: SecretVersion, swarm: SwarmView, now: float
 ) -> Iterator[Task]:
-    """Yield the recently started tasks that may be part of an unseen crash loop on a version.
+    """Yield the tasks with a version that started recently, and may have replaced crashed tasks.
 
-    Swarm keeps few finished tasks, so it may have dropped the crashed tasks that these replaced.
+    Swarm keeps only a few finished tasks. It may have dropped the crashed ones, so that a crash
+    loop does not show in the task history.
     """
     for history in swarm.task_histories_using_secret(version.id):
         yield from history.tasks_that_may_hide_crashes(now)
@@ -113,7 +115,11 @@ def tasks_that_may_hide_crashes_on(
 def _may_have_caused_task_failure(
     newest: SecretVersion, task: Task, swarm: SwarmView, now: float
 ) -> bool:
-    """Return whether a version may have made a task fail, and not another of the task's secrets."""
+    """Return whether the version ``newest`` may be the cause of a task's failure.
+
+    The result is False if the task did not have that version. It is also False if another of the
+    task's Docker secrets is the likelier cause, or has been pruned since.
+    """
     others = task.secret_ids - {newest.id}
     if newest.id not in task.secret_ids:
         return False
@@ -134,9 +140,10 @@ def _may_have_caused_task_failure(
 def _was_other_version_unproven(
     other: SecretVersion, newest: SecretVersion, service_id: str
 ) -> bool:
-    """Return whether a service had yet to prove ``other``, a version of another of its secrets.
+    """Return whether a service had yet to prove the version that it had of a second secret.
 
-    A failed task then does not count against ``newest``, the version that is being judged.
+    Say that a task failed with `db_v2` (``newest``) and `tls_v5` (``other``). If the service had
+    not proved `tls_v5`, the failure does not count against `db_v2`.
     """
     if other.is_rollout_complete or other.has_baked(service_id):
         return False
@@ -154,10 +161,14 @@ def services_with_untried_files(
     *,
     undecided: Collection[str] = (),
 ) -> list[str]:
-    """Return the names of the services that need a file of a version that no task has run with.
+    """Return the names of the services that need a file of a version which no task has tried yet.
 
-    A service that skipped the update, because its files were unchanged, proves only those files.
-    The files of a leased credential make up one login, so running with any of them proves all.
+    Say that a version has the files `ca` and `key`, and that tasks have only run with `ca`. The
+    result then names the services that need `key`.
+
+    A service that skipped the update because its files were unchanged counts as having tried only
+    those files. The files of a leased credential make up one login, so trying any of them counts
+    for all.
 
     Args:
         undecided: Ids of the services whose tasks do not count as proof yet.
@@ -181,7 +192,10 @@ def services_with_untried_files(
 def _files_of_jobs_and_unplaced_services(
     version: SecretVersion, swarm: SwarmView
 ) -> dict[str, set[str]]:
-    """Return the secret's files that each job or unschedulable service takes, by service name."""
+    """Return which of a secret's files each job uses, and each service that no node can run.
+
+    The result maps a service's name to the names of those files.
+    """
     takes: dict[str, set[str]] = {}
     for other in swarm.versions_of(version.instance, version.secret):
         for service in swarm.services_by_secret.get(other.id, ()):
@@ -191,10 +205,11 @@ def _files_of_jobs_and_unplaced_services(
 
 
 def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
-    """Return the names of a version's files that are unchanged since a good version.
+    """Return the names of a version's files that need no proof, since they have worked before.
 
-    A file counts as unchanged if it has the same content date in both versions, unless they
-    differ in a trailing newline.
+    Such a file has the same content date, and so the same value, in a version that is known to
+    work. A version that differs in a trailing newline does not count: the content date ignores that
+    newline, but a service may not.
     """
     if version.dated is None:
         return set()
@@ -212,9 +227,10 @@ def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
 def _services_with_files(
     version: SecretVersion, swarm: SwarmView
 ) -> Iterator[tuple[Service, set[str]]]:
-    """Yield each service that has a version, with the files that the service takes.
+    """Yield each service that has a version, with the names of the version's files that it uses.
 
-    This includes services that finished the rollout, and that a deploy then moved back to an alias.
+    A service also counts if it finished the rollout of the version, and a deploy has since moved it
+    back to an alias.
     """
     for service in swarm.services_by_secret.get(version.id, ()):
         yield service, {ref.file for ref in service.references_to([version.id])}
@@ -228,7 +244,7 @@ def _services_with_files(
 def has_service_run_version(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a service has run a task with a version.
 
-    The caller must know that the service's update has finished.
+    Call this only for a service whose update has finished.
     """
     if version.has_baked(service.id):
         return True

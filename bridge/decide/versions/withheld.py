@@ -43,19 +43,22 @@ class WithholdingCause(Enum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VersionFacts:
-    """Facts about a version that its labels do not show. A caller fills in those that it knows.
+    """Facts, besides its labels, that decide whether a version is withheld. All are optional.
 
     Attributes:
-        deletion: Its deletion by Vault's latest answer; None to go by its label.
+        deletion: Whether Vault's latest answer shows the version as deleted or destroyed; None to
+            use the version's label instead.
         is_credential_invalid: Whether Vault, the database or the clock shows that its credential is
             invalid.
-        service_id: The service that would get it; None if there is no particular one.
-        service_had_it: Whether that service has baked on it, or had it before its open rollout.
+        service_id: The service that would get the version; None if there is no particular one.
+        service_had_it: Whether that service has baked on the version, or had it before the rollout
+            that is open now.
         is_newer: Whether it is newer than the version that the service has now.
         all_services_have_it: Whether all services of the secret have it already.
         is_directly_previous: Whether no good version lies between it and the version in use.
         is_quarantine_being_lifted: Whether a pending request lifts its quarantine.
-        is_read_from_vault: Whether its bytes come from Vault, as those of an alias do.
+        is_read_from_vault: Whether its value would be read from Vault, as for an alias. It then
+            does not matter if its Docker secret was removed.
     """
 
     deletion: Deletion | None = None
@@ -118,7 +121,7 @@ WITHHOLDING_EXCEPTIONS: Mapping[
 def withholding_cause(
     version: SecretVersion, purpose: HandoutPurpose, facts: VersionFacts | None = None
 ) -> WithholdingCause | None:
-    """Return the first cause that keeps a version from tasks; None if it may reach them."""
+    """Return the first reason to withhold a version; None if it may be used for ``purpose``."""
     facts = facts or VersionFacts()
     for cause in _withholding_causes(version, purpose, facts):
         is_excepted = WITHHOLDING_EXCEPTIONS.get((cause, purpose))
@@ -138,9 +141,9 @@ def is_usable(version: SecretVersion, purpose: HandoutPurpose, facts: VersionFac
 
 
 def effective_deletion(version: SecretVersion, deletion: Deletion) -> Deletion:
-    """Return a version's deletion state, ignoring a deletion that an operator has accepted.
+    """Return ``deletion``, or ``Deletion.NONE`` if an operator has overridden it for this version.
 
-    An operator accepts it by rolling back to the version although it is deleted or destroyed.
+    An operator does so by rolling back to the version although it is deleted or destroyed in Vault.
     """
     return Deletion.NONE if deletion == version.allowed else deletion
 
