@@ -307,7 +307,7 @@ def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: Sta
     version, one of these must also be true:
 
     - Swarm has rolled back one of the two deploys.
-    - The bridge has repaired the service since the recorded deploy.
+    - The bridge has rolled the service to a version since it noticed the recorded deploy.
     - The warning about the recorded deploy has expired.
     """
     if use.started <= stored.started:

@@ -80,7 +80,7 @@ def plan_alias_switches(
 
 
 def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
-    """Return the aliases that hold a version, but are missing from its label that lists them.
+    """Return the aliases that hold a version, but are not yet listed in the version's label.
 
     The result maps each alias's id to the name of its file.
     """

@@ -209,13 +209,13 @@ def _version_for_urgent_switch(
 ) -> SecretVersion | None:
     """Choose the version for aliases that are missing, or that hold a version unsafe to deploy.
 
-    The candidates are tried in order, and the first whose value the bridge can get is chosen. If it
-    can get none of their values, the first candidate is chosen.
+    The result is the first of the following choices whose value the bridge can get. If it can get
+    none of their values, the result is the first choice.
 
-    - The first candidate is ``proven``, normally the newest good version.
+    - The first choice is ``proven``, normally the newest good version.
     - For a leased secret, the newer versions in ``usable`` follow, since the bridge may no longer
       have the value of ``proven``.
-    - If ``proven`` is None, all versions in ``usable`` are candidates.
+    - If ``proven`` is None, the choices are all versions in ``usable``.
 
     An unproven version is better than a missing alias or an invalid credential.
     """
@@ -381,8 +381,8 @@ def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmV
 def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether a new credential must be issued to give a secret's aliases a value.
 
-    Vault returns a credential only when issuing it. So a new one is needed if the bridge no longer
-    has the value of the credential that the aliases should hold.
+    The need arises if the bridge cannot get the value of the credential that the aliases should
+    hold. Vault returns most credentials only once, so a restart of the bridge loses their values.
     """
     if aliases.due is None or aliases.lacking is None:
         return False

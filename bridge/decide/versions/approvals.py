@@ -141,7 +141,7 @@ def _has_outdated_consumer(
 ) -> bool:
     """Return whether an alias or a service still has a version other than ``version``.
 
-    Jobs are ignored if updating them would run them again.
+    A service is ignored if it is or looks like a job, and an update would run it again.
     """
     aliases = swarm.aliases_of(version.instance, version.secret)
     if any(alias.version_id != version.id for alias in aliases):

@@ -86,7 +86,7 @@ def cancelled_commands(
 
 
 def is_rolled_back(versions: Iterable[SecretVersion], pending: OperatorRequest | None) -> bool:
-    """Return whether a secret has a finished or pending rollback that `resume` would undo.
+    """Return whether a secret has a rollback, in force or pending, that `resume` would undo.
 
     `resume` also lifts the quarantines that come from `docker service rollback` or from an
     adoption, so these count as rollbacks too.
@@ -164,7 +164,8 @@ def _current_and_earlier_versions(
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     """Return the version that a rollback would leave, and the earlier ones that it could choose.
 
-    The first is None if the version to leave is not mirrored yet, or all versions are quarantined.
+    The first is None if the version to leave is not mirrored yet, or if every version is
+    quarantined for all services.
     """
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.

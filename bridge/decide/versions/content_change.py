@@ -16,7 +16,7 @@ from bridge.model.reasons import Reason
 
 
 def describe_content_change(target: SecretTarget) -> str:
-    """Return a message if a secret's format, field, template or decoding has been reconfigured.
+    """Return a message if a secret's content settings, such as its format or field, have changed.
 
     It compares the configuration with the settings that the newest usable version was made with.
     The result is empty if they agree, or if a new version is about to be created.
@@ -52,7 +52,8 @@ def _describe_content_settings(shape: str) -> str:
 def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
     """Return a notice for each secret whose newest version was made with outdated settings.
 
-    These settings are the format, field, template and decoding. The result is keyed by secret name.
+    These are the settings that shape the content, such as the format, field or template. The result
+    is keyed by secret name.
     """
     return {
         target.secret.name: Hold(

@@ -80,8 +80,8 @@ class SecretTarget:
             the role can be rotated.
         ended: Ids of the generations that no further service may get.
         presumed_expired_ids: Ids of the generations that are past their last known expiry, although
-            Vault has not confirmed that they expired. The only effect is that failures of tasks
-            that have them are not blamed on a new version.
+            Vault has not confirmed that they expired. They are not withheld for that. They only
+            explain the failures of their tasks, so that no other version or release is blamed.
         unproven: For each generation that no service may get yet, the hold that says why; by id.
         urgent: For each generation that services must leave at once, the reason; by id.
         create: The action that creates the next version; None if none is due.
@@ -183,8 +183,9 @@ class SecretTarget:
     def why_withheld(self, version: SecretVersion) -> str | None:
         """Return why a version is withheld; None if it is not.
 
-        No service is rolled forward to a version that is deleted, destroyed or retired (I15).
-        Quarantines are not checked here.
+        No service is rolled forward to a version that is deleted or destroyed in Vault, was
+        declared unused, or has a retired or invalid credential (I15). A version that was removed
+        from the swarm is withheld too. Quarantines are not checked here.
         """
         cause = withholding_cause(version, HandoutPurpose.ROLLOUT, self.facts_of(version))
         return f"{version.docker_name} {cause.value}" if cause else None
@@ -266,8 +267,9 @@ class SecretTarget:
     def suspect_version_to_try(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that gets another try on a service; or None.
 
-        A suspect failed together with another change. So it is tried once more, with no other
-        change in the same update.
+        A suspect is not the only possible cause of the service's failure. So it is tried once more,
+        with no other change in the same update. A version also gets another try if the service
+        has failed both with and without it.
         """
         if not self.mirrors:
             return None
