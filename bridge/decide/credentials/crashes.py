@@ -34,8 +34,8 @@ MAX_REISSUES_FOR_CRASHES = 3
 def services_crashing_on_good_credential(version: SecretVersion, context: Context) -> list[Service]:
     """Return the services whose tasks crash on a leased credential that is already good.
 
-    A service is left out if its own update, or another credential that it has lost, may be the
-    cause.
+    A service is left out if its crashes may have another cause: an update of the service, or the
+    loss of another of its credentials.
     """
     if not (version.is_rollout_complete and version.identity.source.has_lease):
         return []
@@ -56,12 +56,11 @@ def services_crashing_on_good_credential(version: SecretVersion, context: Contex
 
 
 def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
-    """Return whether a task that exited with 0 may be a worker's that simply finished its run.
+    """Return whether a task that exited with 0 may belong to a worker, and so has not crashed.
 
-    This concerns a service without a ``kind``, which the bridge presumes to be a server. Such an
-    exit must not cause a new credential, or a worker would get one after each run. The worker would
-    then never exit twice on one version, and only a second exit shows the bridge that it may be no
-    server.
+    The bridge presumes that a service without a ``kind`` is a server. It begins to doubt that only
+    when the service exits twice on the same version. If the first exit led to a new credential, a
+    worker would get a new version after each run, and would never be recognised.
     """
     service = swarm.service_by_id[task.service_id]
     if not (service.presumed_kind and task.exited_with_0):
@@ -70,10 +69,10 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
 
 
 def _awaits_replacement_of_lost_credential(service: Service, context: Context) -> bool:
-    """Return whether a service has a lost credential whose replacement may still work.
+    """Return whether a service has a lost credential, and can still expect a working replacement.
 
-    The replacement may work unless the newest version of that secret is quarantined. A lease counts
-    as lost here as soon as one lookup has not found it.
+    It cannot if the newest version of that secret is quarantined. Here, a lease counts as lost as
+    soon as one lookup has not found it.
     """
     swarm = context.swarm
     for secret_id in service.secret_ids:
@@ -92,9 +91,10 @@ def _awaits_replacement_of_lost_credential(service: Service, context: Context) -
 
 
 def why_crashes_call_for_reissue(version: SecretVersion, context: Context) -> str | None:
-    """Return a message if tasks crash on a good credential, so that a new one is due; else None.
+    """Return why a new credential is due because tasks crash on a good one; else None.
 
-    The result is also None after ``MAX_REISSUES_FOR_CRASHES`` new credentials have not helped.
+    The result is also None once ``MAX_REISSUES_FOR_CRASHES`` new credentials in a row have failed
+    to stop the crashes.
     """
     services = services_crashing_on_good_credential(version, context)
     if not services or consecutive_crash_reissues(version, context) > MAX_REISSUES_FOR_CRASHES:
@@ -119,10 +119,10 @@ def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
 
 
 def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bool:
-    """Return whether a failed generation was issued because of crashes, and tasks still crash.
+    """Return whether tasks still crash after a credential that was meant to stop that has failed.
 
-    The service then fails with either credential, so a further credential may only restart healthy
-    services.
+    ``failed`` is that credential's version. The service fails with both the old and the new
+    credential, so issuing a third may achieve nothing but a restart of the healthy services.
     """
     if not (failed.leased and failed.leased.crashes):
         return False

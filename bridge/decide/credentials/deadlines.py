@@ -33,12 +33,14 @@ from bridge.model.versions.source import InvalidatedBy
 
 @dataclass(frozen=True, slots=True)
 class ReplacementObstacle:
-    """The reason why a credential in use may not be replaced before it expires.
+    """Something that may keep the bridge from replacing a credential before it expires.
+
+    An example is an operator's pause of the secret.
 
     Attributes:
-        reason: The reason whose advice is shown to operators; None to show the advice for
-            ``LeaseEnding``.
-        steps: The advice for operators; empty if the reason's usual advice fits.
+        reason: Selects the advice that operators see. If it is None, they see the advice for the
+            reason ``LeaseEnding``.
+        steps: Advice to show instead of the usual advice for ``reason``; empty if that fits.
     """
 
     text: str
@@ -59,11 +61,11 @@ OBSTACLE_NO_SUCCESSOR = ReplacementObstacle("no replacement is on its way")
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CredentialDeadline:
-    """The expiry of a credential that one service or alias holds, and whether it will be replaced.
+    """The expiry of a credential in one service or alias, and whether it will be replaced in time.
 
     Attributes:
         service: The service's name; empty if only an alias has the credential.
-        obstacle: None if the replacement is known to be coming.
+        obstacle: What may prevent the replacement; None if the replacement is known to be coming.
         is_being_replaced: Whether the service update that replaces the credential has begun.
     """
 
@@ -82,12 +84,13 @@ class CredentialDeadline:
 def credential_deadlines(
     generations: Mapping[str, Sequence[Generation]], decided: Decision, context: Context
 ) -> list[CredentialDeadline]:
-    """Return a deadline for each credential or certificate in each service that holds it.
+    """Return when each credential in use expires, once for each service that has it.
 
-    A credential that only an alias holds gets one deadline, without a service.
+    Certificates count as credentials. If no service has a credential but an alias does, it is
+    listed once, without a service.
 
     Args:
-        decided: The cycle's other decisions.
+        decided: The actions and holds that this cycle has planned so far.
     """
     if not generations:
         return []
@@ -161,6 +164,7 @@ class _ReplacementForecast:
                 )
 
     def _hold_lasts_until_expiry(self, hold: Hold) -> bool:
+        """Return whether a hold blocks a new credential even when the old one is expiring."""
         secret = self._secrets.get(hold.secret)
         if secret and secret.content.lease:
             # A pipeline chooses its leases' TTL, so their expiry must not lift a hold.
@@ -168,7 +172,7 @@ class _ReplacementForecast:
         return hold.reason.expiry == EffectOfExpiry.STAYS
 
     def is_being_replaced(self, version: SecretVersion, service: Service | None) -> bool:
-        """Return whether an update is moving a service off a version, and is not held."""
+        """Return whether a service update that replaces this version is under way, and not held."""
         if service is None:
             return False
         name = self._successor_secret_name(version, service)
@@ -224,10 +228,14 @@ class _ReplacementForecast:
         return self._new_names.get((service.id, version.id), version.secret)
 
     def _obstacle_to_next_replacement(self, name: str) -> ReplacementObstacle | None:
-        """Return what will block the next replacement of a secret's credential; None if nothing.
+        """Return what will keep a secret from getting its next credential; None if nothing will.
 
-        An operator may have paused the secret, the bridge may have lost its stored state, the
-        evidence for auditors may be unwritable, or an earlier attempt may have been refused.
+        There are four such obstacles:
+
+        - An operator has paused the secret.
+        - The state config is lost.
+        - The evidence for auditors cannot be written.
+        - An earlier attempt to create the next version was refused.
         """
         swarm = self._context.swarm
         if pause := pause_of(swarm.pauses, name):
@@ -244,6 +252,7 @@ class _ReplacementForecast:
     def _has_successor(
         self, name: str, service: Service | None, generation: Generation, lifetime: Lifetime
     ) -> bool:
+        """Return whether a service or alias can expect a newer credential of secret ``name``."""
         holder, service_id = (service.name, service.id) if service else ("", "")
         if name in self._creating or not self._waiting.isdisjoint(((name, ""), (name, holder))):
             return True  # it is being made, or waits for its turn
@@ -296,7 +305,7 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
 def _replacement_obstacle_in_vault(
     generation: Generation, lifetime: Lifetime, context: Context
 ) -> ReplacementObstacle | None:
-    """Return the problem in Vault that lets a credential expire; None without one.
+    """Return the problem in Vault that may leave services with an expired credential, or None.
 
     There are three such problems:
 

@@ -40,15 +40,16 @@ MAX_ISSUE_TO_MIRROR_DELAY = 60.0
 
 @dataclass(frozen=True, slots=True)
 class RotationSchedule:
-    """The schedule of a secret's next generation.
+    """When and why a secret's next credential is to be issued.
 
     Attributes:
-        at: When the next generation is due, in seconds since the epoch; None if no rule applies.
+        at: When the next credential is due, in seconds since the epoch; None if it is not
+            scheduled.
         open: Whether the previous rotation is unfinished, so that the next one must wait.
-        forced_at: The time from which it is issued despite windows and an unfinished rotation,
-            since the credential in use expires soon.
-        why: The cause, as text for operators.
-        by_expiry: Whether that cause is the maximum expiry of the credential in use.
+        forced_at: The time from which the credential in use is so close to its expiry that the next
+            one waits neither for a rollout window nor for an unfinished rotation.
+        why: Why the next credential is due, as text for operators.
+        by_expiry: Whether it is due because the credential in use nears its maximum expiry.
     """
 
     at: float | None
@@ -83,16 +84,22 @@ class RotationSchedule:
 def rotation_schedule_of(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> RotationSchedule:
-    """Return when the next generation is due without an operator's command.
+    """Return when a secret's next credential is due, leaving an operator's `rotate` aside.
 
-    1. ``rotate_before`` ahead of the maximum expiry of the credential in use, if a successor would
-       last longer.
+    It is normally due at the earliest of these times:
+
+    1. When the credential in use has only the share ``rotate_before`` of its maximum lifetime left.
+       This applies only if a new credential would last longer.
     2. When the credential in use reaches the age of ``rotate_every``.
-    3. At once after a write to ``rotate_on``, or if the credential in use is outdated, has a former
-       CA chain, or seems to make tasks crash.
-    4. After an operator's rollback, rules 1 to 3 do not apply. A new generation is then issued only
-       shortly before the credential in use expires (``forced_at``).
-    5. At once, in any case, if the secret's alias cannot get the value of the credential in use.
+    3. At once, after a write to the ``rotate_on`` path.
+    4. At once, if the credential in use is outdated, has a former CA chain, or seems to make tasks
+       crash.
+
+    After an operator's rollback, none of these times applies. A new credential is then issued only
+    shortly before the one in use expires (``forced_at``).
+
+    If the secret's alias needs a value that the bridge can no longer get, a new credential is due
+    at once, even after a rollback.
     """
     if target.secret.aliases:
         aliases = alias_state_of(target, context)
@@ -175,7 +182,8 @@ def unanswered_rotation_request(
 ) -> RotationRequest | None:
     """Return the latest write to a ``rotate_on`` path, if it still calls for a new credential.
 
-    The result is None if the ``newest`` credential was issued for that write, or after it.
+    The result is None if the credential of the version ``newest`` was issued for that write, or
+    after it.
     """
     if document.current not in document.versions:
         return None
@@ -189,12 +197,16 @@ def unanswered_rotation_request(
 
 
 def _time_after_which_requests_are_new(version: SecretVersion) -> float:
-    """Return the time after which a write to ``rotate_on`` requests a successor to this version.
+    """Return the time after which a write to ``rotate_on`` asks to replace this version.
 
-    That is normally the time at which Vault made the credential, on Vault's clock. But a static
-    role's password may be much older than its Docker secret. So a label stores the time of the last
-    write that the password has dealt with, and only later writes count. If that label is missing
-    and the password is much older, only writes after the creation of the Docker secret count.
+    That is normally the time at which Vault made the credential, on Vault's clock.
+
+    A static role's password may be much older than its Docker secret, so two more rules apply:
+
+    - The version's label ``REQUESTS_AFTER`` has the time of the last write that needs no further
+      rotation. Only later writes count.
+    - If that label is missing and the password is much older than the Docker secret, only writes
+      after the creation of the Docker secret count.
     """
     created = parse_nanoseconds(version.identity.created) / 1e9
     if version.identity.source.ending != InvalidatedBy.ROTATION:
@@ -233,7 +245,7 @@ def _former_versions_to_wait_for(
 
 
 def _service_has_other_invalid_credential(version: SecretVersion, context: Context) -> bool:
-    """Return whether any service that uses this version also has another, invalid credential."""
+    """Return whether a service that uses this version also has an invalid credential besides it."""
     swarm = context.swarm
     for service in swarm.services_by_secret.get(version.id, ()):
         for other in map(swarm.version_by_id.get, service.secret_ids - {version.id}):
@@ -247,7 +259,10 @@ def _service_has_other_invalid_credential(version: SecretVersion, context: Conte
 def _is_rotation_unfinished(
     usable: Sequence[Generation], target: SecretTarget, context: Context
 ) -> bool:
-    """Return whether the rotation to the newest generation is unfinished."""
+    """Return whether the rotation to the newest credential is unfinished, so the next must wait.
+
+    A rotation normally finishes when the newest credential is good and the former ones are retired.
+    """
     swarm, newest = context.swarm, usable[0].mirror
     former = [
         g.mirror for g in usable[1:] if not is_revocation_awaiting_role_fix(g.mirror, context)
@@ -285,16 +300,21 @@ SCHEDULE_TOLERANCE = 30.0
 class IdleRoleRotation:
     """Vault's own scheduled rotation of the static role that services are not using.
 
-    Services alternate between two static roles, and the one not in use is the idle role. If Vault
-    rotates that role before the password in use expires, services that switch to it may get a
-    password that expires even sooner. The bridge cannot postpone that: its own rotation of a role
-    restarts a ``rotation_period``, but does not move a ``rotation_schedule``.
+    Services alternate between two static roles, and the one not in use is the idle role. Say that
+    they use role A, whose password expires at noon, and that Vault rotates role B at 11:00. If they
+    move to B at 10:00, their new password expires even sooner than the old one.
+
+    The bridge cannot postpone Vault's rotation. Rotating a role restarts its ``rotation_period``,
+    but does not move its ``rotation_schedule``.
 
     Attributes:
         at: The time of Vault's rotation, seconds since the epoch.
-        futile: Whether switching roles before ``at`` gains no time, since both have a schedule.
-        imminent: Whether a switch now might leave no time to switch back.
-        collides: Whether Vault rotates both roles at once, which no switch can escape.
+        futile: Whether both roles have a schedule, so that moving services to the idle role before
+            ``at`` gains no time.
+        imminent: Whether ``at`` is so near that services which move to the idle role now might not
+            leave it again in time.
+        collides: Whether Vault rotates both roles at once, so that services lose their password
+            whichever role they use.
     """
 
     role: str

@@ -106,9 +106,11 @@ def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: f
 
 
 def _expiry_alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -> Iterator[Hold]:
-    """Yield an expiry alarm for each service or alias that has one and the same credential.
+    """Yield the holds that warn of one credential's expiry, one for each service or alias with it.
 
-    ``alike`` has a deadline for each of them. Every alarm's message names them all.
+    ``alike`` has the deadlines of those services, or of the alias. Each hold's message lists the
+    services. If Vault is unavailable and the expiry is unknown, a single hold is yielded for the
+    whole secret.
     """
     first = alike[0]
     obstacle, failure = first.obstacle, first.lifetime.lookup_failure
@@ -164,9 +166,10 @@ def _expiry_text(deadline: CredentialDeadline, context: Context) -> str:
 
 
 def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float | None:
-    """Return the expiry to show, rounded so that the text does not change with each lookup.
+    """Return a credential's expiry as messages show it; None if it is unknown.
 
-    A certificate's expiry, and any expiry within the next hour, is not rounded.
+    It is rounded down to the minute, so that the text does not change with each lookup. A
+    certificate's expiry, and any expiry within the next hour, is not rounded.
     """
     expires_at = deadline.generation.expiry_to_report(deadline.lifetime.expires_at)
     is_exact = deadline.generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
@@ -181,11 +184,11 @@ def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float |
 def services_at_risk_in_outage(
     deadlines: Iterable[CredentialDeadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
-    """Yield the name of each service whose credential may have expired in an outage of Vault.
+    """Yield ``(service name, reason)`` for each credential that may expire while Vault is down.
 
-    Each name comes with the reason why Vault is unavailable. A service is included once the outage
-    has raised its secret's expiry alarm. A command such as ``status`` does not know the leader's
-    alarms, so there it is enough that the leader reports the outage.
+    The reason says why Vault is unavailable. In the leader, a service is included once the outage
+    has raised the expiry alarm of its secret. A command such as ``status`` does not know the
+    leader's alarms, so it includes the service as soon as the leader reports the outage.
     """
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)
@@ -237,7 +240,7 @@ def earliest_credential_expiry(
 def leases_of_removed_entry(
     leases: Iterable[LeaseCondition], deadlines: Iterable[CredentialDeadline]
 ) -> tuple[LeaseCondition, ...]:
-    """Return the leases of a secret that has left the configuration, as a status shows them."""
+    """Return the status of each lease of a secret that was removed from the configuration."""
     by_number = {d.generation.mirror.identity.version: d for d in deadlines}
     return tuple(_lease_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
 
@@ -245,9 +248,9 @@ def leases_of_removed_entry(
 def _lease_of_removed_entry(
     lease: LeaseCondition, deadline: CredentialDeadline | None
 ) -> LeaseCondition:
-    """Return a lease's status, corrected for a secret that has left the configuration.
+    """Correct a lease's status for the fact that its secret was removed from the configuration.
 
-    The status gets the credential's real expiry, and announces no replacement.
+    The result shows the credential's real expiry, and announces no replacement.
     """
     if deadline is None or deadline.obstacle != OBSTACLE_ENTRY_REMOVED:
         return lease
@@ -262,10 +265,11 @@ def _lease_of_removed_entry(
 def alarm_finding(
     alarm: Hold, deadlines: Sequence[CredentialDeadline], context: Context, *, is_only_outage: bool
 ) -> StatusFinding:
-    """Return the status finding for a secret's expiry alarm.
+    """Turn the alarm that a secret's credential expires into a finding for the secret's status.
 
     Args:
-        is_only_outage: Whether the secret is held for an outage of Vault, and no service fails.
+        is_only_outage: Whether an outage of Vault is the only problem: the secret is held for it,
+            and no service fails.
     """
     if alarm.cause == Reason.LEASE_VANISHED:
         # That says more than the alarm, and is the documented reason for a pipeline's lease.

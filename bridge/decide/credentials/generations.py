@@ -62,11 +62,12 @@ Generations = Mapping[str, Sequence[Generation]]
 
 @dataclass(frozen=True, slots=True)
 class LeaseDecision:
-    """The result of the step that renews and revokes credentials.
+    """One cycle's planned renewals and revocations, and the resulting status of each credential.
 
     Attributes:
         conditions: The condition of each generation, by secret name.
-        frozen: Whether many secrets or leases are missing at once, so that nothing is revoked.
+        frozen: Whether revocations are suspended, because many secrets or leases are missing in
+            Vault at once.
     """
 
     decision: Decision
@@ -75,11 +76,11 @@ class LeaseDecision:
 
 
 def generations_by_name(context: Context) -> dict[str, list[Generation]]:
-    """Return all generations of this bridge by secret name, newest first.
+    """Return all generations of this instance, by secret name and newest first.
 
-    This includes those of a role that is no longer configured, and of secrets that left the
-    configuration. If a leased secret has a version whose labels name no readable lease, that
-    version is included with the stage ``ENDED``.
+    Generations are included even if their role or their secret is no longer configured. If a leased
+    secret has a version whose labels name no readable lease, that version is included with the
+    stage ``ENDED``.
     """
     leased = {s.name for s in context.desired.secrets if s.leased or s.content.lease}
     versions = [v for v in context.own_versions if v.leased or v.secret in leased]
@@ -139,11 +140,13 @@ def with_credentials_to_issue(
 def _generations_for_scheduling(
     target: SecretTarget, generations: Generations, swarm: SwarmView
 ) -> list[Generation]:
-    """Return the generations that decide when a secret's next credential is issued, newest first.
+    """Return the generations that determine when a secret's next one is issued, newest first.
 
-    The result is empty until the configured source has a generation. From then on, a former
-    source's generations count too while a service has them, since they can expire or be lost. They
-    are left out while Vault does not answer for them, since their mount may be gone for good.
+    These are the generations of the configured source. If it has none yet, the result is empty.
+
+    A generation of a formerly configured source is added while a service has it, since it can
+    expire or be lost too. It is left out while Vault does not answer for it, since its mount may be
+    gone for good.
     """
     current = configured_source_generations(target, generations)
     if not current:
@@ -168,10 +171,11 @@ def _former_source_generations(target: SecretTarget, generations: Generations) -
 def plan_lease_actions(
     targets: Sequence[SecretTarget], generations: Generations, context: Context, *, frozen: bool
 ) -> LeaseDecision:
-    """Return the renewals and revocations, also for secrets that left the configuration.
+    """Plan the renewals and revocations of all credentials, even of secrets no longer configured.
 
     Args:
-        frozen: Whether many secrets are missing in Vault at once, so that nothing is revoked (I9).
+        frozen: Whether many secrets are missing in Vault at once. Revocations are then suspended,
+            since a missing path must not cause one (I9).
     """
     by_name = {target.secret.name: target for target in targets}
     with_lease = (
@@ -215,9 +219,9 @@ def plan_lease_actions(
 def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> LeaseDecision:
     """Cancel the planned retirement of each credential that a service gets in this cycle.
 
-    The result is ``credentials`` without those actions. Say that one service has failed on a
-    credential and was rolled back, and the next service is about to get that credential. For that
-    moment, the credential looks unused.
+    The result is ``credentials`` without those actions. They arise when a credential looks unused
+    for a moment: one service has failed on it and was rolled back, and the next service is about to
+    get it.
     """
     target_ids: set[str] = set()
     for chain in rollouts.chains:
@@ -238,10 +242,11 @@ def _retires_any_version(chain: Chain, version_ids: set[str]) -> bool:
 
 
 def _without_duplicate_ended_labels(decision: Decision, swarm: SwarmView) -> Decision:
-    """Drop actions so that only one version of each credential is labelled ``ended`` per cycle.
+    """Drop actions so that a cycle labels at most one version of each credential as ``ended``.
 
-    Several versions may share a credential, and only the last one to be retired revokes it. If the
-    last two were marked in one cycle, neither would revoke the credential.
+    Several versions may hold the same credential. All but the last are only labelled, and retiring
+    the last one revokes the credential. If the last two were labelled in the same cycle, the
+    credential would never be revoked.
     """
     chains: list[Chain] = []
     noted: set[tuple[str, ...]] = set()
@@ -273,10 +278,10 @@ def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> b
 def _reasons_to_replace_urgently(
     generations: Sequence[Generation], context: Context
 ) -> dict[str, str]:
-    """Return why services must leave a generation urgently, by version id.
+    """Return the reason for each credential that must be replaced urgently, by version id.
 
-    The reason is that it is being revoked, is invalid, or expires soon. Services must leave these
-    generations despite rollout windows and limits.
+    A credential is urgent if it is being revoked, is invalid, or expires soon. Its services are
+    then updated despite rollout windows and limits.
     """
     urgent: dict[str, str] = {}
     for generation in generations:
@@ -323,7 +328,7 @@ _REVOCATION_STEPS = frozenset(
 
 
 def _refused_revocation_holds(decision: Decision, context: Context) -> list[Hold]:
-    """Return a hold for each planned revocation that Vault refuses.
+    """Return a hold for each planned revocation whose previous attempt Vault has refused.
 
     Refused renewals are reported in ``renew.py`` instead.
     """

@@ -54,9 +54,10 @@ LOSS_COUNT_WINDOW = 3600.0
 
 
 def recent_credential_loss_times(version: SecretVersion, context: Context) -> list[str]:
-    """Return when earlier generations were lost, according to a version's label.
+    """Return the times at which a secret recently lost a credential, as ``version`` records them.
 
-    Only losses within the last ``LOSS_COUNT_WINDOW`` seconds are included.
+    A new version gets these times in a label. Only those within the last ``LOSS_COUNT_WINDOW``
+    seconds are returned.
     """
     times = version.leased.vanished if version.leased else ()
     since = context.memory.event_time
@@ -135,10 +136,11 @@ def action_to_issue_credential(
 def _labels_for_fulfilled_requests(
     target: SecretTarget, newest: SecretVersion | None, role: str, context: Context, *, rotate: bool
 ) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the labels that record which rotation requests the next generation fulfils.
+    """Return the labels that record which requests for a rotation the next generation fulfils.
 
-    A static role's password from before a request may be the one that has leaked. It does not
-    fulfil that request, which stays pending for a later generation.
+    A request is an operator's `rotate`, or a write to ``rotate_on``. A static role's password that
+    is older than the request does not fulfil it, since that very password may have leaked. The
+    request then stays pending for a later generation.
 
     Args:
         role: The static role that the next generation comes from.
@@ -183,10 +185,11 @@ def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
 
 
 def _choose_first_static_role(first: str, document: StaticDocument) -> tuple[str, bool]:
-    """Return the static role that a secret starts with, and whether to rotate it before use.
+    """Return the static role for a secret's first credential, and whether to rotate it before use.
 
-    That is normally ``first``. But if Vault has never rotated that role, Vault may not know its
-    password, and services may be using it. The secret then starts with its second role, if any.
+    That is normally the role ``first``. But if Vault has never rotated that role, Vault may not
+    know its password, and services may be using that password. The secret's other role is then
+    chosen, if it has one.
     """
     never_rotated = {name for name, role in document.roles.items() if role.rotated == NEVER_ROTATED}
     second = next((name for name in document.roles if name != first), None)
@@ -196,15 +199,18 @@ def _choose_first_static_role(first: str, document: StaticDocument) -> tuple[str
 
 
 def _credential_in_use(generations: Sequence[Generation], context: Context) -> Leased | None:
-    """Return the credential that services rely on, whose static role must not be rotated next.
+    """Return the credential that services rely on, so that its static role is not rotated next.
 
-    1. It is normally the newest valid generation. One that has failed is skipped, and so is one
-       that is quarantined and that no service has.
-    2. If that leaves none, it is a failed or retiring generation that a service's spec still has.
-       Without such a generation, the result is None.
+    That is normally the newest valid generation. These generations are skipped:
+
+    - One that has failed.
+    - One that is quarantined, and that no service has.
+
+    If none is left, the result is the newest failed generation that is in a service's spec, or else
+    the newest such generation that is being retired. Without either, it is None.
 
     While some service has a retired or lost credential, a generation that is in a service's spec is
-    preferred to one that is in none.
+    preferred to one that is in no spec.
     """
     live = [g.mirror for g in generations if g.live]
     kept = [
@@ -223,9 +229,9 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
 def _are_unused_while_service_is_locked_out(
     versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
 ) -> bool:
-    """Return whether no service has any of these versions, and some service is locked out.
+    """Return whether no service has any of ``versions``, while some service has an invalid one.
 
-    A service is locked out if its spec has a generation that is retired or lost.
+    Invalid means that the generation in the service's spec is retired or lost.
     """
     in_specs = context.swarm.services_by_secret
     if any(version.id in in_specs for version in versions):
@@ -240,7 +246,10 @@ def _is_failed_or_quarantined_and_unused(version: SecretVersion, context: Contex
 
 
 def _time_of_last_write_to_rotate_on(target: SecretTarget, context: Context) -> str | None:
-    """Return Vault's time of the last write to ``rotate_on``; None if that is unknown."""
+    """Return when the ``rotate_on`` path was last written, on Vault's clock; None if unknown.
+
+    The time is the start of the epoch if the path was never written.
+    """
     path = target.secret.lease.rotate_on
     document = context.vault.paths.get(path) if path else None
     if isinstance(document, KvDocument):
@@ -254,14 +263,14 @@ def _time_of_last_write_to_rotate_on(target: SecretTarget, context: Context) -> 
 def _is_password_older_than_request(
     role: str, document: Document | Unreadable | None, request: RotationRequest | None
 ) -> bool:
-    """Return whether Vault last rotated a static role before a write to ``rotate_on``."""
+    """Return whether a static role's password is older than a write to the ``rotate_on`` path."""
     if request is None or not isinstance(document, StaticDocument) or role not in document.roles:
         return False
     return parse_nanoseconds(document.roles[role].rotated) < parse_nanoseconds(request.created)
 
 
 def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, str]:
-    """Return the label that says that the next generation fulfils an operator's ``rotate``.
+    """Return the label that marks the next generation as the answer to an operator's `rotate`.
 
     The label is set even if the generation is issued for another reason. The result is empty if no
     such request is waiting to be fulfilled.
@@ -275,7 +284,7 @@ def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, s
 def is_usable_and_not_expiring_soon(generation: Generation, context: Context) -> bool:
     """Return whether a generation is valid, has not failed, and is not about to expire.
 
-    Services can then stay on this generation until another one is tried.
+    Services can then stay on this generation while the bridge tries a newer one.
     """
     if not generation.live or has_generation_failed(generation.mirror):
         return False
@@ -286,7 +295,11 @@ def is_usable_and_not_expiring_soon(generation: Generation, context: Context) ->
 def _labels_counting_past_failures(
     generations: Sequence[Generation], reason: Reason, context: Context
 ) -> dict[str, str]:
-    """Return the next generation's labels that count failed tries, crashes and lost credentials."""
+    """Return the labels that carry a secret's record of failures over to its next generation.
+
+    They count the generations that failed in a row and those issued because of crashes, and list
+    the times at which credentials were recently lost.
+    """
     newest = generations[0].mirror if generations else None
     if newest is None or newest.leased is None:
         return {}

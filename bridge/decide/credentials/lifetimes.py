@@ -27,11 +27,12 @@ _INVALID_STAGES = frozenset(
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Lifetime:
-    """The time for which a credential works, if nobody steps in.
+    """How long a credential will keep working, unless an operator intervenes.
 
     Attributes:
         expires_at: Seconds since the epoch; None if unknown.
-        length: The whole lifetime in seconds, or the TTL of a lease that is not renewed.
+        length: The seconds from its issue to its expiry. For a lease that is not being renewed,
+            this is the TTL that Vault last granted.
         is_invalid: Whether the credential no longer works.
         lookup_failure: Why the bridge cannot look it up or renew it; None if it can.
     """
@@ -43,7 +44,10 @@ class Lifetime:
 
 
 def lifetime_of(generation: Generation, context: Context) -> Lifetime:
-    """Return a generation's lifetime, by Vault's latest answer or else by an earlier one."""
+    """Return how long a generation's credential will keep working.
+
+    If Vault does not answer, the lifetime that it last reported is used.
+    """
     version = generation.mirror
     if generation.stage in _INVALID_STAGES:
         return Lifetime(is_invalid=True)
@@ -134,9 +138,9 @@ def _lifetime_without_renewal(
 def _maximum_expiry(generation: Generation, context: Context) -> float | None:
     """Return the maximum expiry of a lease that is being renewed; None if it is unknown.
 
-    If the role shows no ``max_ttl``, the generation's known limit may be only that of its custody
-    token, and the lease may expire much earlier. The limit is then trusted only if one more renewal
-    would reach it.
+    If the role shows no ``max_ttl``, ``generation.hard_end`` may be only the limit of the custody
+    token, and the lease may expire much earlier. That time is then returned only if it is at most
+    one TTL after the lease's present expiry.
     """
     lease, max_expiry, source = generation.lease, generation.hard_end, generation.mirror.lease_role
     role = context.vault.role(source) if source else None
@@ -172,9 +176,10 @@ def _lifetime_reported_by_vault(version: SecretVersion, context: Context) -> Lif
 
 
 def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[Source, ...]:
-    """Return the roles that have left the configuration, but that the bridge must still read.
+    """Return the Vault roles that are no longer configured, but that the bridge must still read.
 
-    A role is needed while one of its credentials is in use, or has a database user to drop.
+    A role must be read while one of its credentials is in use, or while a database user that it
+    created has yet to be dropped.
     """
     roles: dict[Source | None, None] = {}
     for version in swarm.versions:

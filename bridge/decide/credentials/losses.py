@@ -1,4 +1,4 @@
-"""Count the credentials that somebody else invalidated, and pace their replacements.
+"""Count the credentials that somebody else invalidated, and delay their replacements.
 
 Each replacement restarts services, so repeated losses lengthen the pause between two of them. The
 pause stays short, because those services have no working credential meanwhile (I17).
@@ -74,7 +74,8 @@ def notice_of_repeated_credential_loss(
 ) -> Hold | None:
     """Return a notice if a secret has lost three or more credentials in the last hour, or None.
 
-    Losses that come minutes apart are replaced at once, so no hold would ever report them.
+    Without the notice, losses that come minutes apart would never be reported: each of those
+    credentials is replaced at once, without a hold.
     """
     newest = generations[0].mirror
     losses = len(recent_credential_loss_times(newest, context))

@@ -70,9 +70,9 @@ def why_user_survives_revocation(
 
 
 def is_revocation_awaiting_role_fix(version: SecretVersion, context: Context) -> bool:
-    """Return whether an unused generation's revocation waits for its role to be corrected.
+    """Return whether an unused credential is not revoked until somebody corrects its Vault role.
 
-    The role's ``revocation_statements`` would drop the user in the wrong database.
+    That is so if the role's ``revocation_statements`` would drop the user in the wrong database.
     """
     miss = why_user_survives_revocation(version, context.vault)
     return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
@@ -96,7 +96,11 @@ def plan_label_naming_database_of_user(generation: Generation, context: Context)
 
 
 def next_step_for_undropped_db_user(generation: Generation, context: Context) -> NextStep | None:
-    """Return the next step if a database user may have outlived its lease; else None."""
+    """Return what happens next if a lease is gone, but its database user may still exist.
+
+    Usually the version gets a label that says so, and a hold asks an operator to drop the user. The
+    result is None if nothing suggests that the user was left behind.
+    """
     version = generation.mirror
     if version.leased is None or not version.leased.lease:
         return None
@@ -135,7 +139,7 @@ _DROP_USER_BY_HAND = "somebody must drop its user"
 
 
 def hold_for_undropped_db_user(version: SecretVersion, miss: WhyUserSurvivesRevocation) -> Hold:
-    """Return the hold that reports a database user whom revoking the lease does not drop."""
+    """Return the hold that warns of a database user who is not dropped with the lease."""
     user = f"the user {version.leased.user}" if version.leased else "the user"
     message = f"{user} of {version.docker_name} may still log in: {miss.why}"
     if miss.correction:

@@ -113,9 +113,10 @@ def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
 
 
 def _is_lease_shortened_to_grace(generation: Generation, context: Context) -> bool:
-    """Return whether a lease's TTL was cut to the grace period, which suggests it was retired.
+    """Return whether a lease's TTL was cut to the grace period, as when a credential is retired.
 
-    Another bridge may have become the leader and done that.
+    This bridge cannot read the swarm, so another bridge may have become the leader and retired the
+    credential.
     """
     version, lease = generation.mirror, generation.lease
     if lease is None or generation.hard_end is None or generation.hard_end > lease.ends:
@@ -126,7 +127,10 @@ def _is_lease_shortened_to_grace(generation: Generation, context: Context) -> bo
 
 
 def next_lookup_at(version: SecretVersion, context: Context) -> float:
-    """Return when to next look up a generation in Vault, and renew it if a renewal is due."""
+    """Return when to next look up a credential in Vault while the swarm cannot be read.
+
+    A renewal that is due follows that lookup.
+    """
     decision, now = renewals_in_outage(version, context), context.now
     generation, times = generation_of(version, context), list(decision.wake)
     if (
@@ -147,7 +151,11 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
 
 
 def credential_status_in_outage(version: SecretVersion, context: Context) -> KeptCredential:
-    """Return a generation's expiry times, and by when the swarm must be back to replace it."""
+    """Return a credential's status while the swarm cannot be read.
+
+    The status has the credential's expiry times. It also has the time by which the swarm must work
+    again, so that the bridge can replace the credential.
+    """
     generation, source = generation_of(version, context), version.identity.source
     expires = _credential_expiry(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
@@ -170,7 +178,10 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Kep
 
 
 def _credential_expiry(generation: Generation, context: Context) -> float | None:
-    """Return when a credential expires or was lost, from memory if Vault no longer reports it."""
+    """Return when a credential expires, or when it was lost; None if that is unknown.
+
+    If Vault no longer reports the lease, the time comes from the bridge's memory.
+    """
     if generation.lease:
         return generation.lease.ends
     version_id, memory = generation.mirror.id, context.memory

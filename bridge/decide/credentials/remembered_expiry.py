@@ -1,4 +1,4 @@
-"""Recalls a lease's expiry from an earlier lookup, for when Vault no longer reports it."""
+"""Recall a lease's expiry from an earlier lookup, for when Vault no longer reports it."""
 
 from __future__ import annotations
 

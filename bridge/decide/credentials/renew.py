@@ -88,12 +88,13 @@ def plan_renewals_and_revocations(
     *,
     frozen: bool,
 ) -> DecisionAndConditions:
-    """Return the renewals and revocations of one secret's generations, with their conditions.
+    """Plan the renewals and revocations of one secret's generations, and return each one's status.
 
     Args:
-        target: None if the secret left the configuration; its leases are still renewed.
+        target: The secret; None if it is no longer configured. Its leases are then still renewed.
         generations: All its generations, newest first, including those of a former role.
-        frozen: Whether revocations are suspended (I9), except those that an operator requested.
+        frozen: Whether revocations are suspended because many secrets or leases are missing in
+            Vault (I9). Those that an operator has requested still go ahead.
     """
     due_ids = frozenset[str]()
     if not context.swarm.is_inconsistent:
@@ -163,12 +164,14 @@ def _step_by_stage(
     may_retire: bool,
     frozen: bool,
 ) -> NextStep:
-    """Return what happens next to a generation that is new, retiring, lost or otherwise in doubt.
+    """Return what happens next to a generation that needs more than routine renewals.
 
-    A valid generation that only needs renewing does not come here; one that is due to retire does.
+    It may be newly issued, due to be retired, being retired, lost, somebody else's, or not
+    confirmed by Vault.
 
     Args:
-        may_retire: Whether nothing needs the credential any more, and it is not ``frozen``.
+        may_retire: Whether nothing needs the credential any more, and its revocation is not
+            suspended.
         frozen: Whether its revocation is suspended.
     """
     version, rules = generation.mirror, lease_rules_of(target)
@@ -206,10 +209,11 @@ def _step_by_stage(
 def _step_for_dead_credential(
     generation: Generation, target: SecretTarget | None, context: Context, *, may_retire: bool
 ) -> NextStep:
-    """Return the next step for a credential that no longer works, although Vault may still have it.
+    """Return what happens next to a credential that no longer works, but may still be in Vault.
 
-    The bridge first records in the label ``dead`` that it does not work. Its lease is then renewed
-    while services use it, and retired afterwards.
+    Examples are a certificate whose issuer is revoked, and a lease whose login the database
+    refuses. The bridge first records the evidence in the version's label ``dead``. It then renews
+    the lease while services use the credential, and retires it afterwards.
     """
     version, now = generation.mirror, context.now
     if version.leased and not version.leased.dead:
@@ -274,7 +278,7 @@ def _renewals_and_next_step(
     Args:
         due: When the secret's next generation is due; None if none is being scheduled.
         newest: Whether this is the secret's newest generation.
-        issue_reason: Why another generation is issued in this cycle; empty if none is.
+        issue_reason: Why a newer generation is issued in this cycle; empty if none is.
     """
     now = context.now
     lease_at, renewals = _plan_lease_renewal(generation, now)
@@ -312,9 +316,10 @@ def _expiry_if_not_renewable(generation: Generation) -> float | None:
 def _next_rotation_step(
     generation: Generation, due: RotationSchedule, due_at: float, context: Context
 ) -> NextStep:
-    """Return the step that tells operators when the next generation will be issued.
+    """Return the status text and the time that announce when the next generation will be issued.
 
-    A pause delays that time. So does a closed window, unless the credential in use expires earlier.
+    A pause of the secret delays that time. A closed rollout window delays it too, but only until
+    the credential in use is about to expire.
     """
     if due_at <= context.now and pause_of(context.swarm.pauses, generation.mirror.secret):
         return NextStep("a new credential is issued after the pause")
@@ -379,10 +384,11 @@ def _longest_retry_pause(life: Life, now: float) -> float:
 
 
 def _is_at_max_ttl(lease: Life, longest: float | None) -> bool:
-    """Return whether a lease already lasts until its role's ``max_ttl`` runs out, at ``longest``.
+    """Return whether a lease has already been extended as far as its role's ``max_ttl`` allows.
 
-    A renewal could not extend that lease, and might shorten it. It is not enough that the last
-    renewal granted a short TTL, because the role's limit may have been raised since.
+    ``longest`` is the time at which ``max_ttl`` runs out; None if unknown. A renewal could not
+    extend such a lease, and might shorten it. A short TTL from the last renewal does not prove that
+    the limit is reached, because somebody may have raised ``max_ttl`` since.
     """
     return longest is not None and lease.ends >= longest - MIN_RENEWAL_INTERVAL
 

@@ -65,7 +65,7 @@ from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
 
 MAX_FAILED_GENERATIONS = 3
-"""The most generations that may fail in a row while services have a credential that lasts."""
+"""The most generations that may fail in a row while services still have a valid credential."""
 
 RETRY_SHARES_BEFORE_EXPIRY = (1, 1 / 2, 1 / 16)
 """The moments at which a failed rotation is tried again before the credential in use expires.
@@ -74,7 +74,7 @@ Each is the share that is left of the time from ``forced_rotation_time`` to the 
 """
 
 CRASH_RETRY_DELAY = 1200.0
-"""Seconds before the next try if a generation has not cured a crash loop; it doubles each time."""
+"""Seconds before the next try if a generation has not ended a crash loop; it doubles each time."""
 
 MOST_VANISHED = losses.MAX_LOSSES_WITHOUT_PAUSE
 """The released name of ``losses.MAX_LOSSES_WITHOUT_PAUSE``."""
@@ -105,8 +105,10 @@ def with_new_credential_or_hold(
     delays it. It has neither if no credential is due.
 
     Args:
-        generations: Newest first; the first one is of the secret's configured source.
-        in_turn: Has no effect: no secret waits for another (I8).
+        generations: The secret's generations, newest first. The first comes from its configured
+            source.
+        in_turn: Ignored. A secret never waits for another one, since a problem with one secret must
+            not hold up the rest (I8).
     """
     del in_turn
     if _is_newest_still_candidate(target, generations, context):
@@ -128,8 +130,9 @@ def with_new_credential_or_hold(
 def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) -> Hold:
     """Add a note to a hold's message if rolling out this secret left Vault sealed or unreachable.
 
-    Vault then runs as a service of this swarm, and that service gets no new generation. Its own
-    hold says so, but the secret's hold would hide that one in the status.
+    That can happen if Vault itself runs as a service of this swarm and uses the secret. Vault's
+    service then gets no new generation. It has a hold that says so, but the status would show only
+    the secret's hold.
     """
     if not any(versions_that_sealed_vault(target.mirrors, swarm)):
         return hold
@@ -213,7 +216,7 @@ def _decide_whether_to_replace_newest(
 
 
 def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
-    """Return whether the newest generation may have leaked, and its proof is taking too long.
+    """Return whether the newest credential may have leaked, and is taking too long to become good.
 
     A leak is assumed if an operator's pending ``rotate`` asks to revoke at once. The proof takes
     too long if both of these hold:
@@ -235,7 +238,7 @@ def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> boo
 
 
 def _why_operator_requested_rotation(newest: SecretVersion, swarm: SwarmView) -> str | None:
-    """Return why an operator wants the newest generation replaced; None if none does."""
+    """Return the message for an operator's `rotate` that still needs a new credential, or None."""
     request = swarm.pending_request(RequestCommand.ROTATE, newest.secret)
     if request is None:
         return None
@@ -256,7 +259,7 @@ def _hold_for_paused_rotation(
     due: RotationSchedule,
     context: Context,
 ) -> Hold | None:
-    """Return a hold if a pause keeps a credential from being replaced."""
+    """Return a hold if a paused secret needs a new credential; None if it needs none yet."""
     name = newest.secret
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     if not live:
@@ -310,9 +313,10 @@ def _decide_due_or_requested_rotation(
 
 
 def _unfinished_rotation_hold(live: Sequence[Generation], context: Context) -> Hold | None:
-    """Return the hold of a rotation that waits until the former generation is revoked.
+    """Return the hold that makes a new credential wait until the former one is revoked.
 
-    The result is None without a former generation, and while the newest one is not yet good.
+    The result is None if no former credential is still valid. It is also None while the newest
+    credential is not yet good, since the status then reports its rollout instead.
     """
     newest = live[0].mirror
     former = [generation.mirror for generation in live[1:]]
@@ -358,11 +362,14 @@ def with_lost_credentials_replaced_together(
     generations: Mapping[str, Sequence[Generation]],
     context: Context,
 ) -> list[SecretTarget]:
-    """Issue a delayed credential at once if its service gets another lost credential replaced now.
+    """Issue the replacements of all credentials that a service has lost in the same cycle.
 
-    Say that `api` has lost two credentials. One is replaced now, while the other would wait after a
-    failure or after repeated losses. But `api` may be unable to start until one update brings both
-    (I17). The result is ``targets``, with the added actions.
+    Say that `api` has lost the credentials of `db` and `queue`. The one of `db` is replaced now,
+    while `queue` would have to wait after a failure or after repeated losses. But `api` may be
+    unable to start until one update brings both, and it must recover without an operator (I17). So
+    the wait of `queue` ends now.
+
+    The result is ``targets``, with the added actions.
     """
     targets = list(targets)
     locked_out = {
@@ -411,10 +418,10 @@ def _with_early_rotation(
 
 
 def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generation]) -> bool:
-    """Return whether the newest generation is a suspect without a rollback target.
+    """Return whether the newest generation is a suspect, and services have no other to return to.
 
-    A suspect normally gets one try alone, after its service was rolled back. With nothing to roll
-    back to, that try never comes.
+    A suspect is normally tried once more by itself, after its service was rolled back. If no
+    rollback is possible, that try never comes.
     """
     return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
 
@@ -422,10 +429,10 @@ def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generatio
 def _is_service_stuck_on_expiring_credential(
     generations: Sequence[Generation], context: Context
 ) -> bool:
-    """Return whether a service failed on the newest generation, and its older one is expiring.
+    """Return whether a service failed on the newest credential, and has one that expires soon.
 
-    An older generation that is already retired or lost counts too. The newest generation may be
-    good for all other services, so no other rule would issue a successor.
+    A credential that is already retired or lost counts too. This service needs a new credential,
+    but no other rule would issue one if the newest is good for all other services.
     """
     failed_ids = failed_service_ids(generations[0].mirror)
     for former in generations[1:]:
@@ -451,16 +458,19 @@ def _decide_retry(
 ) -> IssueDecision:
     """Decide when to issue the next credential after a failed one.
 
-    The result is None if the rules for ordinary rotations apply instead. They do if somebody has
-    requested a rotation, and no service is locked out by a retired or lost credential. While none
-    is, a write to ``rotate_on`` counts as a request only after the previous rotation has finished.
+    The result is normally the reason for issuing it now, or a hold until the next try. A request
+    for a rotation, by `rotate` or by a write to ``rotate_on``, changes that:
+
+    - If a service has a retired or lost credential, the next one is issued at once.
+    - Otherwise the result is None, and the rules for ordinary rotations apply. In this case, a
+      write to ``rotate_on`` counts only after the previous rotation has finished.
     """
     newest = generations[0].mirror
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     if _is_any_credential_retired_or_lost(
         _generations_of_updatable_services(generations, context.swarm)
     ):
-        # A request is answered at once: no window or open rotation counts in a lockout.
+        # A request is answered at once: no window or open rotation delays it.
         if request_reason:
             return Reason.ROTATION_ASKED, request_reason
         if request := pending_rotate_on_request(target, newest, context.vault):
@@ -527,13 +537,14 @@ def _next_try_at(
     *,
     has_fallback: bool,
 ) -> float:
-    """Return when to issue the successor of a failed generation; infinity for never.
+    """Return when to issue a new credential after the newest one has failed; infinity for never.
 
     Each try restarts healthy services too, so the number of tries is limited (I11). If several
     rules give a time, the earliest counts.
 
     Args:
-        tries: How many tries count as spent; normally the generations that failed in a row.
+        tries: The number of tries that are used up; normally how many generations have failed in a
+            row.
         in_use: The generations that services have.
         timeout: ``rollout.timeout``, in seconds.
         has_fallback: Whether services have another valid generation to roll back to.
@@ -565,7 +576,10 @@ def _retry_times_before_expiry(in_use: Iterable[Generation], timeout: float) -> 
 
 
 def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
-    """Return whether services can roll back to another valid generation that is no suspect."""
+    """Return whether services can roll back from ``newest`` to another valid generation.
+
+    A suspect does not count.
+    """
     return any(other is not newest and not is_suspect(other.mirror) for other in live)
 
 
@@ -594,9 +608,9 @@ def _is_any_credential_retired_or_lost(in_use: Iterable[Generation]) -> bool:
 def _lost_generation(
     generations: Sequence[Generation], live: Sequence[Generation]
 ) -> Generation | None:
-    """Return a retired or lost generation that only a newly issued one can replace; else None.
+    """Return a retired or lost generation whose services need a newly issued one; else None.
 
-    Services that have it cannot move to any of the existing generations.
+    They need one if they cannot move to any of the existing generations.
     """
     newest = generations[0]
     services_have_left = has_generation_failed(newest.mirror) or is_rolled_back_by_operator(
@@ -615,9 +629,9 @@ def _decide_on_unusable_credential(
 ) -> tuple[Reason, str] | Hold:
     """Return the reason and message for issuing a credential because services have no usable one.
 
-    The result is a hold instead if a service that had the credential seems to have been removed. A
-    manager that lags can omit a service, so a second read of the swarm must confirm the removal. An
-    operator's request does not wait for that.
+    If a service that had the newest credential seems to have been removed, the result is a hold
+    instead. A Swarm manager that lags can omit a service, so a second read of the swarm must
+    confirm the removal. An operator's `rotate` does not wait for that read.
     """
     why = "services cannot use the former credential"
     if request_reason:
@@ -632,9 +646,10 @@ def _decide_on_unusable_credential(
 def _decide_on_lost_credential(
     target: SecretTarget, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
-    """Return the reason for replacing a lost credential now, or a hold after repeated losses.
+    """Return the reason and message for replacing a lost credential now, or a hold that delays it.
 
-    A write to ``rotate_on`` lifts that hold.
+    The replacement is delayed if the secret has lost several credentials recently. A write to
+    ``rotate_on`` ends that delay.
     """
     why = why_credential_was_lost(lost)
     if target.secret.source.is_renewed_by_vault:
@@ -655,9 +670,9 @@ def _with_new_generation(
     why: str,
     context: Context,
 ) -> SecretTarget:
-    """Add the action that issues a new credential to a secret's ``SecretTarget``, and return that.
+    """Return a copy of ``target`` with the action that issues a new credential.
 
-    If the credential needs a static role that cannot be rotated now, a hold is added instead.
+    If the credential needs a static role that cannot be rotated now, the copy has a hold instead.
     """
     create = action_to_issue_credential(target, generations, reason, why, context)
     if not create.rotate:
@@ -688,16 +703,18 @@ def _with_new_generation(
 
 
 def _must_roll_back_before_rotating(usable: Sequence[Generation], context: Context) -> bool:
-    """Return whether services must be rolled back before the next static role is rotated.
+    """Return whether services must return to their former password before a new one is issued.
 
-    Services alternate between two static roles, so the next rotation would invalidate the former
-    password. They are rolled back to that password first if all of these hold:
+    Services alternate between two static roles. Say that they have moved from role A to role B. The
+    next credential would come from rotating A, which invalidates A's password. They are rolled back
+    to A first if all of these hold:
 
-    - They crash on the newest password, which is not yet good.
-    - No job that the bridge never updates has the newest password.
-    - The former password is good, and not about to expire.
+    - They crash on B's password, which is not yet good.
+    - A's password is good, and not about to expire.
+    - B can become free: its password is in no job that the bridge never updates.
 
-    The good password then stays valid (I4), and the failing role can be rotated instead.
+    The bridge can then rotate B instead. A good password thus stays valid until a newer one is good
+    (I4).
     """
     newest, former = usable[0].mirror, usable[1:]
     if newest.is_rollout_complete:
@@ -715,9 +732,10 @@ def _must_roll_back_before_rotating(usable: Sequence[Generation], context: Conte
 def _hold_if_static_role_is_in_use(
     create: MintGeneration, generations: Iterable[Generation], swarm: SwarmView
 ) -> Hold | None:
-    """Return a hold if the static role to rotate next has a password that is still needed.
+    """Return a hold if ``create`` would rotate a static role whose password is still needed.
 
-    Services alternate between only two roles, so the rotation must wait.
+    Services alternate between two static roles. There is no third to take instead, so the new
+    credential must wait.
     """
     if create.source.is_renewed_by_vault:
         return None  # a single role can only be rotated while it is in use
@@ -742,9 +760,10 @@ def _hold_if_static_role_is_in_use(
 
 
 def _are_services_stuck_on_different_roles(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether services are stuck on different static roles, because of a quarantine.
+    """Return whether a quarantine keeps services from all moving to the same static role.
 
-    That is so if every valid password is in use, and one is quarantined for particular services.
+    That is so if each valid password is in some service's spec, and one of the passwords is
+    quarantined for particular services.
     """
     all_in_use = all(version.id in swarm.services_by_secret for version in live)
     quarantined_for_some = any(version.quarantined_for - {""} for version in live)
@@ -752,7 +771,11 @@ def _are_services_stuck_on_different_roles(live: Sequence[SecretVersion], swarm:
 
 
 def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView) -> str | None:
-    """Return why the password of these versions must stay valid (I4); None if it need not."""
+    """Return why a static role's password is still needed; None if the role may be rotated.
+
+    ``versions`` are the versions that hold the password. A password must stay valid while it is in
+    use, or is a rollback target (I4).
+    """
     ids = {version.id for version in versions}
     if ids & swarm.used_ids:
         return why_still_needed(versions, swarm) or "it may still be in use"

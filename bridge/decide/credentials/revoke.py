@@ -77,7 +77,9 @@ _WHY_INVALID_MESSAGES = {
 def ids_safe_to_retire(
     name: str, target: SecretTarget | None, generations: Iterable[Generation], context: Context
 ) -> frozenset[str]:
-    """Return the ids of the generations that nothing uses and nothing can need again (I4).
+    """Return the ids of the generations that are unused, and will never be needed again.
+
+    Only these may be retired, since no credential is revoked while it is in use (I4).
 
     A generation that cannot be looked up in Vault is included. The bridge does not revoke it, but
     reports that the revocation is due (see ``unrevoked.py``).
@@ -125,10 +127,14 @@ def _obsolete_or_surplus_generation_ids(
 def _ids_over_limit_of_unused_credentials(
     unused_valid: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
 ) -> frozenset[str]:
-    """Return the ids of the unused valid generations that exceed ``MAX_UNUSED_CREDENTIALS``.
+    """Return the ids of the valid but unused generations beyond ``MAX_UNUSED_CREDENTIALS``.
 
-    The newest usable generation is kept, and so is the newest good one, of whichever role (I4).
-    Credentials that a pipeline writes to KV have no limit, since the bridge could not replace them.
+    Two generations are always kept. One is the newest that services may get. The other is the
+    newest good one, even if it comes from a former role: a good credential stays valid until a
+    newer one is good (I4).
+
+    The limit does not apply to credentials that somebody else issues and writes to KV, since the
+    bridge could not replace them.
     """
     if not target.secret.leased:
         return frozenset()
@@ -166,7 +172,7 @@ def _is_requested_rollback_target(
 def _is_obsolete(
     version: SecretVersion, alive: Iterable[SecretVersion], target: SecretTarget, swarm: SwarmView
 ) -> bool:
-    """Return whether an unused generation can never be needed again."""
+    """Return whether an unused generation has no future use either, so that it may be retired."""
     # An operator wants it revoked at once, so it does not wait for a successor to become good.
     if version.leased and version.leased.at_once:
         return True
@@ -205,11 +211,12 @@ def _is_former_source_credential_obsolete(
 def _may_become_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
     """Return whether services may be rolled back to a generation if a newer one fails.
 
-    A good generation always qualifies. Any other qualifies too, with three exceptions:
+    A good generation is always a possible rollback target. One that is not good is too, except in
+    three cases:
 
-    - It was never used.
-    - It is a suspect, since only the newest generation gets a second try.
-    - An operator has rolled back both it and a newer one, since ``resume`` returns to the newest.
+    - It was never rolled out.
+    - It is a suspect. Only the newest generation gets a second try.
+    - An operator has rolled back from both it and a newer one. `resume` returns only to the newest.
     """
     if version.is_rollout_complete:
         return True
@@ -225,7 +232,8 @@ def _is_good_or_scaled_to_zero(
 ) -> bool:
     """Return whether a generation is good, or all its services are scaled to 0.
 
-    Services at 0 are not enough while another service with tasks has yet to get the secret.
+    In the second case, the result is still False while another service has tasks and waits for its
+    first version of the secret.
     """
     if version.is_rollout_complete:
         return True
@@ -259,9 +267,11 @@ def ignorable_lost_task_ids(
 ) -> frozenset[str]:
     """Return the ids of the tasks on down nodes that no longer delay a generation's revocation.
 
-    A node that is cut off briefly still runs its tasks. So a task is ignored only once the setting
-    ``overlap_max`` has passed both since a newer generation became good, and since the task's node
-    was first seen to be down.
+    A node that is briefly cut off still runs its tasks. So a task is ignored only if both of these
+    happened at least ``lease.overlap_max`` ago:
+
+    - A newer generation became good.
+    - The bridge first saw that the task's node is down.
     """
     newer = [
         v
@@ -287,8 +297,8 @@ def lease_rules_of(target: SecretTarget | None) -> LeaseRules:
 def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) -> bool:
     """Return whether the bridge revokes a version's credential, instead of letting it expire.
 
-    The configured source decides. If the secret is no longer configured, or has another kind of
-    source by now, the source in the version's labels decides.
+    That normally depends on the secret's configured source. If the secret is no longer configured,
+    or now has another kind of source, it depends on the source in the version's labels.
     """
     issued_by = version.identity.source
     configured = target.secret.source if target else issued_by
@@ -304,8 +314,10 @@ def plan_retirement(
     """Plan the first step in revoking an unused credential: label its version as ``retiring``.
 
     A retiring generation is never renewed again. If it has a renewable lease, that lease is also
-    shortened to the grace period, or revoked if there is no grace. If another version has the same
-    credential, this version is only labelled as ``ended``, and the credential stays valid.
+    shortened to the grace period, or revoked if there is no grace.
+
+    If another version holds the same credential, the credential must stay valid. This version is
+    then only labelled as ``ended``.
 
     Args:
         absent: Ids of the tasks on down nodes that no longer count as using the credential.
@@ -336,7 +348,10 @@ _UNUSED_MESSAGE = "nothing uses it any more"
 
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
-    """Plan to label a version as ``ended``, but keep its credential valid for another version."""
+    """Plan to label a version as ``ended`` without revoking its credential.
+
+    The credential must stay valid, because another version holds it too.
+    """
     chain: Chain = (action_to_mark_credential_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
     return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
 
@@ -504,7 +519,7 @@ def _revoke_or_rotate_after_grace(
 
 
 def _why_revoked_before_rollout(version: SecretVersion, swarm: SwarmView) -> str:
-    """Return the message for a credential that `rotate --revoke-first` revokes; else empty."""
+    """Return the explanation for a revocation by `rotate --revoke-first`; empty for any other."""
     if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
     used = version.id in swarm.used_ids and not swarm.has_unparsed_objects
@@ -516,14 +531,15 @@ def _is_revocation_stuck(lease: Life, now: float) -> bool:
 
 
 def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
-    """Report a lease that Vault fails to revoke; retrying is left to Vault.
+    """Return a hold for an expired lease that Vault fails to revoke; Vault itself retries.
 
     The failure goes through three stages:
 
     1. One try has failed, for example because the database timed out. Vault waits 14 to 30 s before
-       the second, 50 s before the third, and ever longer. One of these usually succeeds, so the
-       bridge waits for them.
-    2. Those failed too, for example because the user owns objects: an operator must act.
+       the second try, 50 s before the third, and longer each time. The second or third usually
+       succeeds, so the bridge waits for them.
+    2. Those tries have failed too, for example because the database user owns objects. An operator
+       must act.
     3. Vault has given up, after six tries in 10 to 20 minutes (``revoke_error``).
     """
     user = version.leased.user if version.leased else ""

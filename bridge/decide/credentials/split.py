@@ -54,9 +54,10 @@ def _holds_for_split_fields_of_one_source(secrets: Sequence[DesiredSecret]) -> I
 
 
 def _used_fields_that_belong_together(secret: DesiredSecret) -> frozenset[str] | None:
-    """Return the fields that a secret uses and that only work together, such as user and password.
+    """Return which of a credential's interdependent fields a secret uses.
 
-    The result is None if the secret uses all fields.
+    Such fields only work together, like `username` and `password`. The result is None if the secret
+    uses all fields of the credential.
     """
     used, paired = fields_used(secret.content), secret.source.paired_fields
     return used if used is None or paired is None else used & paired

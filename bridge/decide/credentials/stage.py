@@ -69,9 +69,10 @@ class Generation:
         mirror: The version whose Docker secret holds the credential.
         lease, custody: The lifetimes of its lease and of its custody token, if Vault found them.
         lease_gone, custody_gone: Whether Vault answered that the lease or the token does not exist.
-        hard_end: Its maximum expiry, which is the earliest of all its limits; None if unknown.
-        longest: One of those limits: when the lease reaches its role's ``max_ttl``; None if
-            unknown.
+        hard_end: Its maximum expiry: the time beyond which its lease or its custody token cannot be
+            renewed; None if unknown.
+        longest: When the lease reaches its role's ``max_ttl``, which is one limit on ``hard_end``;
+            None if unknown.
         unknown: Why the credential could not be looked up; None if it could.
         trouble: The error with which Vault refuses to renew its lease; empty if there is none.
         ready_at: The time from which its credential works; None once that has passed.
@@ -80,8 +81,9 @@ class Generation:
         rejected: Why clients reject it although it is neither expired nor revoked; else empty.
         revoked_issuer: The subject of a revoked issuer in a certificate's chain; else empty.
         dead: The evidence that its credential no longer works, although Vault may still have it.
-        renewals_in_doubt_since: Since when Vault fails to issue credentials of this secret, so that
-            renewals may fail too; None if it does not, or if a renewal has succeeded since.
+        renewals_in_doubt_since: The time since which Vault has failed to issue new credentials for
+            this secret, which suggests that renewals fail too. None if issuing works, or if a
+            renewal has succeeded since.
     """
 
     mirror: SecretVersion
@@ -125,7 +127,10 @@ class Generation:
         return self.is_retired_or_lost or bool(self.rejected)
 
     def expiry_to_report(self, expected: float | None) -> float | None:
-        """Return the expected expiry, capped at the lease's current end if renewals may fail."""
+        """Return the expiry to show to operators, which is normally ``expected``.
+
+        If renewals may be failing, the lease's present expiry is returned if that is earlier.
+        """
         if self.renewals_in_doubt_since is None or self.lease is None:
             return expected
         return self.lease.ends if expected is None else min(self.lease.ends, expected)
@@ -145,7 +150,7 @@ def generation_of(version: SecretVersion, context: Context) -> Generation:
 def _why_credential_no_longer_works(generation: Generation, context: Context) -> str | None:
     """Return the evidence that a credential no longer works; None without any.
 
-    An outage does not count as evidence.
+    Examples are a refused login and a revoked issuer. An outage does not count as evidence.
     """
     version = generation.mirror
     if version.leased and version.leased.dead:
@@ -159,7 +164,7 @@ def _why_credential_no_longer_works(generation: Generation, context: Context) ->
 
 
 def why_credential_was_lost(generation: Generation) -> str:
-    """Return a message on how a credential became invalid without the bridge revoking it."""
+    """Return a message that says how a credential became invalid without the bridge revoking it."""
     version = generation.mirror
     if generation.dead:
         return f"the credential of {version.docker_name} no longer works: {generation.dead}"
@@ -195,7 +200,10 @@ def _generation_from_labels_and_vault(version: SecretVersion, context: Context) 
 
 
 def _observed_generation(version: SecretVersion, view: GenerationView | None) -> Generation:
-    """Return a generation with the latest lookup of its lease and custody token."""
+    """Build a ``Generation`` from the latest lookup of a version's lease and custody token.
+
+    Its stage is always ``ALIVE``; the caller works out the real one.
+    """
     not_yet = Unknown(Reason.LOOKING_AGAIN, "it has yet to be looked up")
     fates = (view.lease, view.custody) if view else (not_yet, not_yet)
     lease, custody = (fate if isinstance(fate, Life) else None for fate in fates)
@@ -214,8 +222,9 @@ def _observed_generation(version: SecretVersion, view: GenerationView | None) ->
 def _belongs_to_another_owner(generation: Generation) -> bool:
     """Return whether a version's labels name a lease or token that is not this bridge's.
 
-    If a pipeline wrote the lease into KV, a token that does not fit the present configuration is
-    enough to decide so: nothing else identifies that custody token.
+    A custody token that does not fit the present configuration is normally no proof of that. It is
+    proof if somebody else issued the credential and wrote it to KV, because nothing else then shows
+    whose token it is.
     """
     custody, unknown = generation.custody, generation.unknown
     foreign_custody = (
@@ -225,7 +234,7 @@ def _belongs_to_another_owner(generation: Generation) -> bool:
 
 
 def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> Generation:
-    """Return a valid generation with its maximum expiry and any problem with its renewals.
+    """Return a copy of a valid generation with its maximum expiry and renewal problems filled in.
 
     The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
     """
@@ -250,10 +259,10 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
 
 
 def _renewals_in_doubt_since(generation: Generation, context: Context) -> float | None:
-    """Return since when Vault fails to issue this secret's credentials; None if it does not.
+    """Return since when a lease's renewals may be failing; None if nothing suggests that.
 
-    Renewals may then fail too, since they also need Vault's own database login. The result is None
-    again once a renewal has succeeded.
+    The sign is that Vault fails to issue new credentials for the secret. Renewals need the same
+    login of Vault to the database, so they may fail too. A successful renewal ends the doubt.
     """
     lease = generation.lease
     failure = context.memory.backoffs.get(backoff_key_for_issuing(generation.mirror.secret))
@@ -274,9 +283,10 @@ def _credential_usable_from(version: SecretVersion, context: Context) -> float |
 def _generation_without_lease(
     version: SecretVersion, leased: Leased, context: Context
 ) -> Generation:
-    """Return a static password or a certificate as a generation, with its stage.
+    """Build the ``Generation`` of a static password or a certificate, which have no lease.
 
-    Unlike a missing lease, an invalid password or certificate needs no second lookup.
+    If Vault shows the credential to be invalid, it counts as lost at once. Only a missing lease
+    must be confirmed by a second lookup.
     """
     state = _password_or_certificate_state(version, context)
     generation = Generation(
@@ -302,8 +312,9 @@ def _generation_without_lease(
 def _password_or_certificate_state(version: SecretVersion, context: Context) -> CredentialState:
     """Return whether a static role's password or a certificate is still valid, and until when.
 
-    The secret's source decides that from what was read in Vault. A certificate is also looked up by
-    itself, and its expiry is compared with the clock, which works even while Vault is down.
+    The version's ``Source`` works that out from the role or issuer that was read in Vault. For a
+    certificate, two more checks apply. The certificate itself is looked up in Vault. And its expiry
+    is compared with the clock, which works even while Vault is down.
     """
     source, memory, now = version.identity.source, context.memory, context.now
     document, queried_at = context.vault.paths.get(source), context.vault.queried_at(source)
@@ -326,7 +337,7 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
 
 
 def _has_later_password(version: SecretVersion, context: Context) -> bool:
-    """Return whether a later password of this version's static role was mirrored.
+    """Return whether the swarm has a newer password of the same static role as this version.
 
     This version's password is then invalid.
     """
@@ -368,7 +379,10 @@ def times_leases_were_first_missing(context: Context) -> dict[str, float]:
 
 
 def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> float | None:
-    """Return a generation's maximum expiry: its lease's or its custody token's, if earlier."""
+    """Return the time beyond which a generation's lease or custody token cannot be renewed.
+
+    The earlier of the two limits counts. The result is None if neither is known.
+    """
     lease, custody = generation.lease, generation.custody
     expiries: list[float] = []
     if generation.longest is not None:
@@ -402,10 +416,12 @@ def _is_renewal_capped(
 
 
 def forced_rotation_time(generation: Generation, timeout: float) -> float | None:
-    """Return the time from which services must leave a generation, despite windows and limits.
+    """Return from when a credential is so close to expiry that windows and limits are ignored.
 
-    That is twice ``rollout.timeout`` before its maximum expiry; None if the expiry is unknown. The
-    time is never in the first half of the credential's lifetime. Otherwise a short-lived credential
+    From then on, its services get a new credential without waiting. The time is twice
+    ``rollout.timeout`` before the maximum expiry; None if that is unknown.
+
+    It is never in the first half of the credential's lifetime. Otherwise a short-lived credential
     would be replaced as soon as it was issued, again and again.
     """
     if generation.hard_end is None or generation.lease is None:
@@ -417,8 +433,8 @@ def forced_rotation_time(generation: Generation, timeout: float) -> float | None
 def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease.
 
-    ``patience`` is the longest delay before a failed renewal is retried, in seconds; 0 leaves the
-    usual backoff.
+    ``patience`` is the longest delay before a failed renewal is retried, in seconds. With 0, the
+    usual backoff applies.
     """
     why = "the lease is due for renewal"
     return lease_action(
@@ -428,14 +444,14 @@ def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendG
 
 @dataclass(frozen=True, slots=True)
 class NextStep:
-    """The next thing that will happen to a generation, and this cycle's actions towards it.
+    """What will happen next to a generation, as the status shows it, and this cycle's actions.
 
     Attributes:
-        following: The step, as text for operators.
-        at: Its time, seconds since the epoch; None if unknown.
-        why: Its cause, as text for operators.
+        following: What will happen, as text for operators, such as "its lease is renewed".
+        at: When it will happen, in seconds since the epoch; None if unknown.
+        why: Why it will happen, as text for operators.
         decision: The actions of this cycle, and the times to decide again.
-        by_expiry: Whether its cause is the generation's maximum expiry.
+        by_expiry: Whether it will happen because the generation nears its maximum expiry.
     """
 
     following: str

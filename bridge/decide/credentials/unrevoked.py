@@ -41,10 +41,11 @@ def hold_if_due_revocation_is_skipped(
     """Return a hold if a revocation is due or requested, but is not attempted; else None.
 
     Args:
-        generation: One issued credential; its ``mirror`` is the Docker secret with the value.
+        generation: The credential to revoke.
         target: The generation's secret; None if the secret is no longer configured.
         due_ids: Ids of the generations that are due for revocation, from ``ids_safe_to_retire``.
-        frozen: Whether this generation's revocation is suspended (I9).
+        frozen: Whether its revocation is suspended because many secrets or leases are missing in
+            Vault (I9).
     """
     version = generation.mirror
     if not is_revoked_by_bridge(version, target):
@@ -66,9 +67,10 @@ def hold_if_due_revocation_is_skipped(
 def _failed_lookup_hold(
     version: SecretVersion, error: Unknown, target: SecretTarget | None, context: Context
 ) -> Hold | None:
-    """Return the hold for a revocation that a failed lookup prevents.
+    """Return the hold for a credential that is not revoked because Vault's lookup of it failed.
 
-    The result is None if no operator needs to act, or if the secret already reports the error.
+    The result is None if no operator needs to act, or if the secret's status already shows the
+    error.
     """
     if error.foreign:
         return None  # somebody else's lease is never revoked
@@ -89,7 +91,10 @@ def _failed_lookup_hold(
 def _leftover_alias_hold(
     generation: Generation, target: SecretTarget | None, context: Context
 ) -> Hold | None:
-    """Return a hold if an alias that is no longer configured blocks a requested revocation."""
+    """Return a hold if a requested revocation waits for an alias that is no longer configured.
+
+    Such an alias still holds the credential, and the bridge will never switch it to a newer one.
+    """
     version = generation.mirror
     if generation.is_retired_or_lost or not is_revocation_requested(version, context.swarm):
         return None

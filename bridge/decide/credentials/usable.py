@@ -18,9 +18,10 @@ from bridge.model.text.times import timestamp
 
 
 def with_usable_generation(target: SecretTarget, generations: Sequence[Generation]) -> SecretTarget:
-    """Return a leased secret's ``SecretTarget``, with its current version filled in.
+    """Return a copy of ``target`` that says which of a leased secret's generations services get.
 
-    The current version is the newest generation that is neither retired nor lost.
+    The current version is the newest generation that is neither retired nor lost. The copy also
+    lists the generations that services must not get.
     """
     usable = [g for g in generations if not g.is_retired_or_lost]
     former = {v.id for v in target.others if v.leased and v.leased.ended}
@@ -36,10 +37,10 @@ def with_usable_generation(target: SecretTarget, generations: Sequence[Generatio
 def with_former_role_generations(
     target: SecretTarget, former: Sequence[Generation]
 ) -> SecretTarget:
-    """Record in ``target`` which credentials of the secret's former roles are unusable.
+    """Return a copy of ``target`` that lists the unusable credentials of the secret's former roles.
 
-    The result is a changed copy. No service is then rolled back to a credential that is retired or
-    lost, or that the latest lookup did not find.
+    A credential is unusable if it is retired or lost, or if the latest lookup did not find it. No
+    service is then rolled back to it.
     """
     withheld_ids = {g.mirror.id for g in former if g.is_withheld}
     doubtful = {
@@ -55,8 +56,11 @@ def _with_unusable_generations_marked(
 ) -> SecretTarget:
     """Return a copy of ``target`` that records which generations services must not get.
 
-    Its field ``ended`` lists those that no service may get again, ``unproven`` those that none may
-    get yet, and ``destroyed`` those whose Docker secret may be removed.
+    Three of its fields are set:
+
+    - ``ended``: the generations that no service may ever get again.
+    - ``unproven``: the generations that no service may get yet, each with its hold.
+    - ``destroyed``: the generations whose Docker secret may be removed.
     """
     removable_ids = {g.mirror.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
     return replace(
@@ -75,10 +79,10 @@ def _with_unusable_generations_marked(
 def with_kv_leases(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> SecretTarget:
-    """Check the leases of a secret whose credentials a pipeline issues and writes to KV.
+    """Check the leases of credentials that somebody else issues and writes to a KV path.
 
-    The result is ``target``, with a hold if the newest lease is unusable or expires soon. The
-    bridge can report such a credential, but cannot replace it.
+    That is typically a CI pipeline. The result is ``target``, with a hold if the newest lease is
+    unusable or expires soon. The bridge can report such a credential, but cannot replace it.
     """
     target = _with_unusable_generations_marked(target, generations)
     newest = generations[0] if generations else None
@@ -143,9 +147,9 @@ def _not_yet_usable_hold(generation: Generation) -> Hold:
 
 
 def has_generation_failed(version: SecretVersion) -> bool:
-    """Return whether a generation was quarantined after a failure of any service.
+    """Return whether a generation is quarantined because a service failed on it.
 
-    A good generation has not failed: a failure on it counts against the service.
+    The result is False for a good generation. A failure on that is blamed on the service.
     """
     return not version.is_rollout_complete and bool(failed_service_ids(version))
 
@@ -156,11 +160,12 @@ def may_update_explain_failure(service: Service, context: Context) -> bool:
     An update may be the cause in three cases:
 
     - Swarm is running an update.
-    - Swarm has paused somebody's deploy.
-    - The rollout of a version that the service has not yet proved is open.
+    - Swarm has paused an update that was somebody's deploy.
+    - The bridge is rolling out a version that is not yet known to work.
 
-    A rollback to a proven version does not count once Swarm has finished or paused it. If its tasks
-    fail too, that rollback stays open for ever, and shows that the undone update was not the cause.
+    A rollback to a version that is known to work does not count once Swarm has finished or paused
+    it. If tasks fail on that version too, the rollback never completes, and the update that it
+    undid was evidently not the cause.
     """
     if service.update in UPDATE_IN_PROGRESS:
         return True
@@ -180,7 +185,8 @@ def may_update_explain_failure(service: Service, context: Context) -> bool:
 def failed_service_ids(version: SecretVersion) -> set[str]:
     """Return the ids of the services for which a version is quarantined after a failure.
 
-    A quarantine as a suspect does not count. The empty id stands for all services.
+    An empty string in the result means that it is quarantined for all services. A quarantine does
+    not count if the version is only a suspect.
     """
     return set(version.quarantines(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
 
@@ -191,7 +197,10 @@ def quarantines_caused_by_failures(version: SecretVersion) -> list[Quarantine]:
 
 
 def is_suspect(version: SecretVersion) -> bool:
-    """Return whether a generation failed together with a version of another secret."""
+    """Return whether a generation is quarantined as only one possible cause of a failure.
+
+    That happens if the failed update also brought a new version of another secret.
+    """
     return bool(version.quarantines(QuarantineCause.SUSPECT))
 
 

@@ -31,7 +31,8 @@ def infer_vault_view(
     show when a lease expires, so every generation counts as valid unless it is marked as ended.
 
     Args:
-        vault_errors: The secrets that the leader cannot use in Vault, if that was queried.
+        vault_errors: The errors that the leader got from Vault, by secret name; None if the command
+            has not asked for them.
     """
     desired = resolve_without_vault(desired, swarm)
     paths = _infer_metadata_by_path(desired, swarm, vault_errors or {})
@@ -56,9 +57,10 @@ def infer_vault_view(
 def _infer_metadata_by_path(
     desired: Desired, swarm: SwarmView, vault_errors: VaultErrors
 ) -> Mapping[Source, Document | Unreadable]:
-    """Return each Vault path's metadata, as inferred from mirrored versions and leader errors.
+    """Return what a read of each Vault path would probably give: its metadata, or an error.
 
-    If several secrets share a path, the secret with the highest version decides.
+    The metadata is inferred from the mirrored versions, and the errors are those that the leader
+    reports. If several secrets share a path, the one with the highest version is used.
     """
     paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_QUERIED)
     for secret in desired.secrets:
@@ -76,10 +78,10 @@ def _infer_metadata_by_path(
 def _with_roles_assumed_readable(
     paths: Mapping[Source, Document | Unreadable], desired: Desired, swarm: SwarmView
 ) -> Mapping[Source, Document | Unreadable]:
-    """Add a successful read to ``paths`` for each Vault role that has issued a credential before.
+    """Return ``paths`` with a made-up successful read of each role that has issued a credential.
 
-    A role for which the leader reports an error keeps that error. The TTLs of the other roles stay
-    unknown, which delays nothing.
+    A role for which the leader reports an error keeps that error. The made-up reads have no TTLs,
+    and no rule waits for those.
     """
     working = {
         secret.source: RoleDocument(0.0, 0.0)
@@ -91,15 +93,16 @@ def _with_roles_assumed_readable(
 
 
 def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
-    """Expand the configuration's trees and the services' labels without reading Vault.
+    """Return the configured secrets plus those from trees and service labels, without Vault.
 
-    A tree contributes only the paths that are already mirrored, and still needed.
+    A tree cannot be listed then, so it adds only the paths that are already mirrored and still
+    needed.
     """
     return resolve_trees_and_labels(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
 
 
 def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
-    """Return the configuration with the secrets of its trees that are mirrored, used or not."""
+    """Return the configuration plus every already mirrored secret of its trees, even if unused."""
     names = {v.secret for v in swarm.versions if v.instance == configured.instance}
     expanded_trees = expand_trees(configured, World(_unqueried_vault(swarm.as_of), swarm), names)
     return replace(configured, secrets=(*configured.secrets, *expanded_trees.secrets))

@@ -35,11 +35,13 @@ from bridge.model.versions.labels import PREFIX
 
 @dataclass(frozen=True, slots=True)
 class ResolvedConfiguration:
-    """The configuration of one cycle, with its trees and the services' labels expanded.
+    """The configuration, plus what its trees and the services' labels add to it in one cycle.
+
+    A tree adds a secret for each KV path that is needed. A service's label that requests a secret
+    adds the service to that secret.
 
     Attributes:
-        desired: The configuration, plus the secrets of its trees, and the services that request
-            a secret by label.
+        desired: The configuration with those additions.
         holds: A hold for each label, tree or path that could not be turned into a secret.
     """
 
@@ -50,11 +52,11 @@ class ResolvedConfiguration:
 def ensure_resolved(
     desired: Desired | ResolvedConfiguration, world: World
 ) -> ResolvedConfiguration:
-    """Expand a configuration's trees and the services' labels, unless that is already done.
+    """Add what trees and service labels contribute to a configuration, unless that is already done.
 
     Args:
-        desired: The configuration, or the result of ``resolve_trees_and_labels`` for this same
-            world.
+        desired: The configuration. If it is a ``ResolvedConfiguration``, it is returned unchanged,
+            and must have been resolved for this same ``world``.
     """
     return (
         desired
@@ -64,7 +66,11 @@ def ensure_resolved(
 
 
 def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfiguration:
-    """Return the configuration with its trees and labels expanded against Vault and the swarm."""
+    """Return the configuration plus its trees' secrets, and the services that request a secret.
+
+    A service requests a secret with a label. The trees' paths come from Vault's listings in
+    ``world``.
+    """
     labelled = [service for service in world.swarm.services if service.asks]
     if not (labelled or configured.trees):
         return ResolvedConfiguration(configured)
@@ -103,9 +109,10 @@ def _requested_secret_names(
 def _refused_adoption_holds(
     adopts: Map[str, OperatorRequest], secrets: Collection[str], configured: Desired
 ) -> Iterator[Hold]:
-    """Yield a hold for each refused `adopt` of a name that fits a tree, but is not a secret yet.
+    """Yield a hold for each refused `adopt` of a secret that a tree could provide, but does not.
 
-    Refusals are normally reported with their secret, so nothing else would report this one.
+    A refusal is normally shown in the status of its secret. This secret does not exist yet, so
+    nothing else would report the refusal.
     """
     for name, request in adopts.items():
         reported_elsewhere = name in secrets or not any(

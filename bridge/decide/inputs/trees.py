@@ -48,15 +48,15 @@ class _NameClaim:
 
 @dataclass(frozen=True, slots=True)
 class _TreeListing:
-    """The listed paths of all trees.
+    """The KV paths that Vault lists for all trees, indexed by the secret name that each would get.
 
     Attributes:
-        claims: The paths that would get each name, by name in lower case, since Docker's names are
-            unique regardless of case.
-        invalid_or_contested: The names that Docker does not allow, or that several paths claim.
+        claims: The paths that would get each name. The key is the name in lower case, since Docker
+            treats names that differ only in case as the same.
+        invalid_or_contested: The names that Docker does not allow, or that several paths would get.
         always_mirrored: The names that are mirrored whether anything needs them or not.
-        counts: The number of paths in each tree. A tree with too many adds nothing to
-            ``invalid_or_contested`` or ``always_mirrored``.
+        counts: The number of paths in each tree. A tree with more than ``max_secrets`` adds nothing
+            to ``invalid_or_contested`` or ``always_mirrored``.
     """
 
     claims: Mapping[str, tuple[_NameClaim, ...]]
@@ -67,11 +67,12 @@ class _TreeListing:
 
 @dataclass(frozen=True, slots=True)
 class ExpandedTrees:
-    """The secrets and holds that the trees expand to.
+    """The secrets that the configured trees provide, and the holds for their problems.
 
     Attributes:
-        secrets: The paths that are needed now, sorted by name.
-        holds: The errors of trees, by name pattern, and of paths, by secret name.
+        secrets: A secret for each KV path that is needed now, sorted by name.
+        holds: The problems of whole trees, keyed by the tree's name pattern, and those of single
+            paths, keyed by secret name.
     """
 
     secrets: tuple[DesiredSecret, ...]
@@ -152,10 +153,10 @@ def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _NameResolver:
-    """The assignment of secret names to the trees' KV paths, where several may want one name.
+    """Decides which of the trees' KV paths gets each secret name, since several may map to one.
 
     Attributes:
-        entries: The names of the configuration's own entries, in lower case.
+        entries: The names of the entries below ``secrets`` in the configuration, in lower case.
         sources: The sources of those entries.
     """
 
@@ -166,7 +167,7 @@ class _NameResolver:
     sources: set[Source]
 
     def names_in_use(self) -> Iterator[str]:
-        """Yield the names of the secrets that services use, except those with their own entry."""
+        """Yield the names of the secrets in use that are not configured below ``secrets``."""
         for secret_id in self.swarm.services_by_secret:
             version = self.swarm.version_by_id.get(secret_id)
             ours = version is not None and version.instance == self.configured.instance
@@ -176,9 +177,10 @@ class _NameResolver:
     def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
 
-        These are the secrets with an alias. If a tree is set to mirror all its paths, but
-        cannot be fully listed or exceeds ``max_secrets``, its mirrored secrets stay too. A name is
-        left out once its path is known to be gone, or after `forget`.
+        These are normally the secrets with an alias. A tree with ``mirror: always`` also keeps all
+        its mirrored secrets while Vault cannot list it fully, or while it exceeds ``max_secrets``.
+
+        A name is left out once its path is known to be gone, or after `forget`.
         """
         for tree in self.configured.trees:
             unlisted = self._unlisted_folders(tree, vault)
@@ -196,8 +198,8 @@ class _NameResolver:
     ) -> Iterator[SecretVersion]:
         """Yield the versions that keep a tree's secret mirrored even if no service uses it.
 
-        These are the versions that an alias holds. If the tree is set to mirror all its paths, but
-        cannot be fully listed or exceeds ``max_secrets``, every existing version counts.
+        These are normally the versions that an alias holds. For a tree with ``mirror: always``, all
+        versions count while Vault cannot list it fully, or while it exceeds ``max_secrets``.
         """
         swarm = self.swarm
         ids = (
@@ -211,7 +213,10 @@ class _NameResolver:
                 yield version
 
     def _is_forgotten_or_gone(self, name: str, vault: VaultView) -> bool:
-        """Return whether an operator ran `forget`, or the leader has found the path to be gone."""
+        """Return whether an operator ran `forget` for a secret, or its KV path is gone.
+
+        The path counts as gone if the leader has reported that.
+        """
         by_leader = vault.unusable.get(name)
         if by_leader and by_leader.reason == Reason.UNMAPPED:
             return True
@@ -260,7 +265,10 @@ class _NameResolver:
     def _paths_competing_for_name(
         self, lower: str, needed: set[str]
     ) -> tuple[list[_NameClaim], _NameClaim | None]:
-        """Return the KV paths that would get a name, and the one already mirrored under it."""
+        """Return all KV paths that would get a secret name, and which of them already has it.
+
+        A path has the name if it is already mirrored under it. The second value is None if none is.
+        """
         claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
         others = {claim.name for claim in claims} - needed
         mirrored = self._path_already_mirrored_as([*sorted(needed), *sorted(others)])
@@ -271,11 +279,12 @@ class _NameResolver:
     def _why_name_is_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
         """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
 
-        The text continues a message that ends with the name.
+        The text is a clause to append to the name, such as ", which Docker does not allow".
 
         Args:
             lower: The name in lower case.
-            alone: Whether ``chosen`` is the only path for the name, or is already mirrored as it.
+            alone: Whether no other path can take the name: ``chosen`` is the only path that would
+                get it, or is already mirrored under it.
         """
         if lower in self.entries:
             return ", which is listed below `secrets`"
@@ -351,7 +360,10 @@ def _index_listings(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeLis
 
 
 def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
-    """Return the holds that the leader has published, for a command that does not query Vault."""
+    """Return the holds of trees and their paths, as the leader has published them.
+
+    A command that does not query Vault cannot work them out itself.
+    """
     return {
         name: Hold(secret=name, reason=why.reason, message=why.message)
         for name, why in vault.unmet.items()

@@ -1,7 +1,7 @@
 """Find the other KV paths of a service, to be read before it gets a new version.
 
 A certificate and its key may be written to two paths at once, and be polled half a minute apart.
-The service would fail on each half of the pair.
+A service that got only one of the two new values would fail.
 """
 
 from __future__ import annotations
@@ -23,12 +23,15 @@ SAME_CHANGE_WINDOW = 1.5
 
 @dataclass(frozen=True, slots=True)
 class RelatedPaths:
-    """The other KV paths of the services that a plan updates, to be read before the updates.
+    """The KV paths to read again before services are updated, in case they have changed too.
 
-    A certificate and its key, for example, may have been written to two paths together.
+    Say that a certificate and its key are written to two paths together, and that the bridge has
+    seen only the new certificate. It reads the key's path first, so that one update brings both.
 
     Attributes:
-        delay: Seconds to wait first, because a poll may have come between two writes.
+        delay: Seconds to wait before reading them, since the second write may be yet to come.
+        paths: The paths of the services' KV secrets, apart from those whose new version causes the
+            update.
     """
 
     paths: frozenset[Source]
@@ -36,10 +39,11 @@ class RelatedPaths:
 
 
 def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
-    """Return the other KV paths to read before the plan's services get a new version.
+    """Return the KV paths to read before a plan's service updates, in case they have changed too.
 
-    A path is left out if it was read after the new version and any related writes were made. So in
-    a mass rotation, a path that many services share is read once, not once for each service.
+    These are the paths of the secrets that those services use besides the updated ones. A path is
+    left out if it was last read so late that any related write would have shown. So in a mass
+    rotation, a path that many services share is read once, not once for each service.
     """
     paths: set[Source] = set()
     delay = 0.0
@@ -59,9 +63,9 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
 
 
 def _current_kv_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
-    """Yield the versions in a service update that are the current version of their KV path.
+    """Yield each version that an update gives to a service, if it is its KV path's current version.
 
-    Older versions are left out, so that a rollback waits for no other path.
+    An older version means a rollback, which must not wait for the reads of other paths.
     """
     for swap in update.swaps:
         version = context.swarm.version_by_id.get(swap.to_id)

@@ -56,9 +56,9 @@ def seconds_between_uncached_decisions(took: float) -> float:
 def seconds_between_full_swarm_reads(took: float, waiting: int) -> float:
     """Return for how many seconds to postpone non-urgent writes after reading the whole swarm.
 
-    Marking a version as unused, or removing it, needs a fresh read of the whole swarm, and each
-    waiting service will cause such a write after its update. Postponing lets many of them share one
-    read, so that the cost for each service does not grow with the swarm.
+    Marking a version as unused, or removing it, needs a fresh read of the whole swarm. Each service
+    that still waits for its update will cause such a write later. Postponing the writes lets many
+    of them share one read, so that the cost for each service does not grow with the swarm.
 
     Args:
         took: The duration of the latest read of the whole swarm, in seconds.
@@ -68,9 +68,9 @@ def seconds_between_full_swarm_reads(took: float, waiting: int) -> float:
 
 
 class EventRateLimiter:
-    """Limits how often events may start a cycle. It only takes effect during a flood of events.
+    """Limits how often events from Vault or the swarm start a cycle, during a flood of events.
 
-    A cycle sees everything that happened before it began, so no event is lost between two cycles.
+    No event is lost by the wait, because a cycle sees everything that happened before it began.
     """
 
     def __init__(self) -> None:
@@ -78,11 +78,14 @@ class EventRateLimiter:
         """The time at which cycles are no longer ahead of their pace."""
 
     def pause(self, now: float, took: float) -> float:
-        """Return the seconds to wait before the cycle that an event triggers, and count that cycle.
+        """Return the seconds to wait before an event may start a cycle.
+
+        Each call counts as one cycle against the limit.
 
         Args:
             now: Seconds on a monotonic clock.
-            took: Duration of the latest cycle, in seconds; cycles take at most half of the time.
+            took: The duration of the latest cycle, in seconds. The waits are long enough that
+                cycles take at most half of the time.
         """
         pause = max(0.0, self._on_pace_at - EVENT_BURST_ALLOWANCE - now)
         self._on_pace_at = max(self._on_pace_at, now) + max(EVENT_CYCLE_INTERVAL, 2 * took)
@@ -90,7 +93,7 @@ class EventRateLimiter:
 
 
 def pause_after_error(failures: int) -> float:
-    """Return the seconds before the next attempt, given the number of consecutive failures."""
+    """Return the seconds to wait after a failed cycle, given how many have failed in a row."""
     return backoff_delay(failures, 1.0, MAX_ERROR_PAUSE)
 
 
@@ -103,11 +106,11 @@ def pause_after_cycle(
     login: float | None,
     left: float | None,
 ) -> float:
-    """Return the seconds until the next cycle, after one that carried out no action.
+    """Return the seconds to wait for the next cycle, after a cycle that carried out no action.
 
     Args:
         vault_due: The time of the next cycle that reads Vault.
-        lease: Seconds until the leader's lease must be renewed.
+        lease: Seconds until this bridge must renew its leadership.
         login: Seconds until the Vault login must be renewed; None if it is not renewed.
         left: Seconds until the loop stops; None if it has no deadline.
     """

@@ -17,9 +17,10 @@ LAST_ANSWER_TIMEOUT = 1.0
 
 
 def seconds_to_wait_for_unread_paths(desired: Desired, world: World, max_rps: float) -> float:
-    """Return how many seconds to wait at most for the Vault paths that were never read yet.
+    """Return the most seconds that `sync` waits for the first read of the remaining Vault paths.
 
-    The result is 0 if all paths were read, or if the swarm may have work that should not wait.
+    The result is 0 if all paths have been read. It is also 0 if work may be due that should not
+    wait, such as an operator's request or the renewal of a lease.
     """
     unread = sum(answer == NOT_READ_YET for answer in world.vault.paths.values())
     if not unread or not _swarm_seems_idle(desired, world.swarm):

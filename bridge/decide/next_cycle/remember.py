@@ -96,9 +96,10 @@ def next_memory(
 def _refused_content_by_secret(
     memory: Memory, outcomes: Iterable[Outcome]
 ) -> dict[str, ContentVerdict]:
-    """Return the latest refusal of a Vault version's content for each secret, by secret name.
+    """Return the latest Vault version that each secret could not mirror because of its content.
 
-    The refusals in ``outcomes`` are added to those in ``memory``.
+    The result is keyed by secret name. It has the refusals in ``memory``, updated with those in
+    ``outcomes``.
     """
     refused = {
         outcome.action.secret: outcome.verdict
@@ -141,10 +142,10 @@ def _recent_service_update_times(
 
 
 def _first_seen_times(context: Context) -> Mapping[tuple[str, float], float]:
-    """Return when this process first saw each version, lost task and service update.
+    """Return when this process first saw each version, task on a down node, and service update.
 
-    A key is the object's id with the time at which the update started, or with 0 for a version or
-    task. The result becomes ``Memory.met``.
+    The key of an update is ``(service id, start of the update)``. The key of a version or task is
+    ``(its id, 0)``. The result becomes ``Memory.met``.
     """
     met_at = context.memory.first_observed_at
     undated = [(version.id, 0.0) for version in context.own_versions]
@@ -190,11 +191,12 @@ def _backoff_after_failure_to_issue(
 ) -> Backoff:
     """Return ``backoff``, adjusted for a failed attempt to issue a credential.
 
-    The result notes the action's issuer and the operator's request, so that a change of either can
-    end the wait.
+    The result records the certificate's issuer and the pending request for a rotation, if any. A
+    new issuer or a new request can then end the backoff early.
 
     ``lease_left`` says whether this attempt may have left a valid credential behind in Vault. If an
-    earlier attempt may have too, the backoff is six hours, unless the new credential is urgent.
+    earlier attempt may have done so too, the backoff is six hours. That does not apply if services
+    urgently need the new credential.
     """
     leases_left = before.leases_left if before else 0
     backoff = replace(
@@ -234,9 +236,9 @@ def _when_current_versions_were_first_seen(
 
 
 def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
-    """Return what was observed so far of the tasks of each service on a candidate, by service id.
+    """Return the bridge's running record of the tasks of each service that is trying a version.
 
-    The result becomes ``Memory.watches``.
+    The result is keyed by service id, and becomes ``Memory.watches``.
     """
     watches: dict[str, TaskWatch] = {}
     for service in context.swarm.services:

@@ -127,10 +127,11 @@ def _simulate_adoptions(
 def _simulate_requests(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> tuple[World, Plan]:
-    """Simulate the completion of operators' requests; return the resulting world and its plan.
+    """Simulate that operators' requests are completed; return the resulting world and its plan.
 
-    `rotate` and `resync` are completed one cycle after their version is created, and services wait
-    until then.
+    The commands `rotate` and `resync` each create a new version, and their request is marked as
+    completed one cycle later. No service gets the version before that, so a plan would not show the
+    updates.
     """
     next_plan = decide(desired, world, memory, now)
     answers = tuple(c for c in next_plan.chains if any(isinstance(a, NoteState) for a in c))
@@ -141,7 +142,7 @@ def _simulate_requests(
 
 
 def _without_rollout_limits(desired: Desired, services: int) -> Desired:
-    """Return the configuration with the limits lifted that make services wait for their update.
+    """Return the configuration changed so that no service has to wait its turn for an update.
 
     ``max_in_flight`` is raised above ``services``, the number of services, and the delay
     ``rollout.settle`` becomes 0.
@@ -158,7 +159,7 @@ def _without_waves(desired: Desired) -> Desired:
 def _holds_waiting_for_blocked_wave(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> Mapping[_SecretAndService, Hold]:
-    """Return the holds of services that wait for a wave which only an operator can unblock."""
+    """Return the holds of the services whose wave cannot start until an operator acts."""
     if not (desired.rollout.waves or any(secret.waves for secret in desired.secrets)):
         return {}
     waiting = (h for h in decide(desired, world, memory, now).holds if not h.waits)
@@ -193,7 +194,7 @@ def _estimated_seconds_for_all_rollouts(
 
 
 def _estimated_update_seconds(service: Service) -> float:
-    """Estimate the seconds for which a service's update takes up a slot of ``max_in_flight``."""
+    """Estimate for how many seconds a service's update counts towards ``max_in_flight``."""
     if service.is_job or not service.desired_tasks:
         return _TASKLESS_UPDATE_SECONDS
     latest = service.update_completed - service.update_started
@@ -334,9 +335,10 @@ def _changes_to_show(
 
     Args:
         plan: The next cycle's plan.
-        next_plan: The plan that would follow it. A service that both update is shown once.
-        stuck: The pairs of secret and service that wait for a wave which only an operator can
-            unblock. Their rollouts in ``next_plan`` are left out.
+        next_plan: The plan that would follow it. A service that is updated by both plans is shown
+            once.
+        stuck: The pairs of secret and service whose wave cannot start until an operator acts. Their
+            rollouts in ``next_plan`` are left out.
     """
     actions = [action for chain in plan.chains for action in chain]
     yield from _changes_that_create_secrets(actions)
@@ -357,9 +359,10 @@ def _changes_to_show(
 
 
 def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, ...]:
-    """Return the changes with each rollout in its wave, numbered as in the configuration.
+    """Return the changes with each rollout's wave number filled in, in the order of the waves.
 
-    A service whose secrets have different wave orders is in the earliest of its waves.
+    Waves are numbered as in the configuration. If a service's secrets put it in different waves,
+    the earliest counts. If all rollouts are in the same wave, none gets a number.
     """
     changes = tuple(changes)
     orders = {secret.name: waves_for(secret, desired) for secret in desired.secrets}
@@ -401,8 +404,8 @@ def _merge_service_updates(
     Args:
         begun: The update in this cycle, which may replace only some of the service's secrets.
         later: The update that is forecast to follow.
-        stuck: The pairs of secret and service that wait for a blocked wave. They are left out of
-            ``later``.
+        stuck: The pairs of secret and service whose wave cannot start until an operator acts. They
+            are left out of ``later``.
     """
     roll = begun or later
     if roll is None:
@@ -508,16 +511,17 @@ def _remaining_holds(
     stuck: Mapping[_SecretAndService, Hold],
     rolled: Collection[_SecretAndService],
 ) -> Iterator[Hold]:
-    """Yield the holds that will remain after ``plan`` and not lift by themselves.
+    """Yield the holds that will remain after ``plan``, except mere waits that end by themselves.
 
-    There is at most one for each pair of secret and service. A hold on a service counts only if
-    ``next_plan`` or ``stuck`` holds that service too, because ``plan`` may remove the label that
-    causes the hold.
+    At most one is yielded for each pair of secret and service. ``plan`` may remove the label that
+    causes a service's hold. So such a hold is yielded only if ``next_plan`` or ``stuck`` holds that
+    service too.
 
     Args:
         next_plan: The plan that would follow ``plan``.
-        stuck: The holds of the services that wait for a blocked wave.
-        rolled: The pairs that the forecast shows as updated; they get no hold.
+        stuck: The holds of the services whose wave cannot start until an operator acts.
+        rolled: The pairs of secret and service that the forecast shows as updated; they get no
+            hold.
     """
     still_held = {(h.secret, h.service) for h in next_plan.holds if not h.waits} | stuck.keys()
     reported = set(rolled)
@@ -569,9 +573,10 @@ def _conditions_of_waiting_secrets(
 
 
 def is_shown_as_change(action: Action) -> bool:
-    """Return whether `plan` lists an action as a change; it omits label writes and renewals.
+    """Return whether an action creates or removes a version, updates a service, or revokes.
 
-    The result is False for the switch of an alias too, although `plan` lists that as a creation.
+    The command `plan` lists these actions as changes, unlike label writes and renewals. It also
+    lists the switch of an alias, as a creation, but the result for that action is False.
     """
     if isinstance(action, TendGeneration):
         return action.step in _REVOCATION_STEPS

@@ -5,10 +5,10 @@ rollout. The bridge finishes the rollout of `db_v2`, and holds version 3.
 
 These actions are allowed:
 
-1. The reviewed ones: a Docker secret from the same version, or the same swaps on a service with the
-   same index.
+1. The reviewed ones: a Docker secret from the same version, or the same change of secrets on a
+   service whose ``Version.Index`` is unchanged.
 2. The rollback of a reviewed rollout that fails.
-3. Those that no service sees: marks, records and renewals. The bridge cannot work without them.
+3. Those that no service sees: label writes and renewals. The bridge cannot work without them.
 
 Any other change is held (`NotInPlan`), and the rest of the plan goes on (I8). A version written
 since the review is hidden, so that no service waits for it.
@@ -47,9 +47,9 @@ _NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
 
 def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) -> World:
-    """Return the world without the new Vault versions that the reviewed plan file does not list.
+    """Return the world with each new Vault version hidden that the reviewed plan file lacks.
 
-    For each version that ``plan`` would create and ``reviewed`` lacks, Vault's answer for its path
+    The new versions are those that ``plan`` would create. To hide one, Vault's answer for its path
     or role is replaced by the error ``NotInPlan``.
     """
     hidden: dict[Source, Document | Unreadable] = {}
@@ -135,8 +135,8 @@ def _is_allowed_by_reviewed_plan(
 def _may_switch_alias(action: SwitchAlias, reviewed: PlanFile) -> bool:
     """Return whether the reviewed plan file allows the switch of an alias.
 
-    It does if it lists the switch itself, or if it creates or rolls out the version that the alias
-    would get.
+    The file allows it by listing the switch itself. It also allows it by listing the creation or a
+    rollout of the version that the alias would get.
     """
     name = action.version.docker_name
     if any(

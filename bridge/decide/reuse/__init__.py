@@ -13,10 +13,11 @@ A group is decided again in any of these cases:
 - One of its services is being updated, has a candidate version or lacks tasks, or one of its
   generations is being replaced.
 
-As a precaution, everything is decided anew with the first full read after a pause. The pause is
-1,000 times as long as that decision took, from one minute to ten: after a decision of 0.3 s, it is
-five minutes. The swarm is still read each minute, and what has changed is decided at once. The loop
-measures the time on its own clock, which in the model tests stands still during a decision.
+As a precaution, everything is decided anew at intervals, with the next full read of the swarm. The
+interval is 1,000 times as long as the last such decision took, but between one and ten minutes. For
+example, it is five minutes after a decision of 0.3 s. The swarm is still read each minute, and what
+has changed is decided at once. The loop measures the time on its own clock, which in the model
+tests stands still during a decision.
 
 A few rules look beyond a group:
 
@@ -28,7 +29,7 @@ A few rules look beyond a group:
 - many missing paths or leases; an adoption; an update of the bridge's own service; an object that
   is not understood: Everything is decided for as long as it lasts.
 
-The view by version (``observe/swarm/derived_view.py``) and the status in Vault are renewed by the
-same groups. A change of one service renews the status of a shared secret, but not that of its other
-services' secrets.
+The view by version (``observe/swarm/derived_view.py``) and the status in Vault are also recomputed
+group by group. If a service changes, the status of a secret that it shares with other services is
+recomputed, but not the status of those services' other secrets.
 """

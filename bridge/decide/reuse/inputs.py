@@ -41,8 +41,8 @@ def must_decide_all_secrets(before: Context, after: Context) -> bool:
 def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
     """Return the view of the swarm with only the fields whose change may affect every secret.
 
-    A field is emptied only if it is known to concern single secrets, or none. If the rest differs
-    between two cycles, all secrets are decided again.
+    If the result differs between two cycles, all secrets are decided again. A field is emptied only
+    if it is known that its change affects just particular secrets, or no secret at all.
     """
     return replace(
         swarm,
@@ -87,10 +87,11 @@ def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
 
 
 def keys_of_changed_inputs(before: Context, after: Context) -> Iterator[Key]:
-    """Yield a key for each secret, path or swarm object whose inputs differ between two decisions.
+    """Yield the id or name of each secret, path or swarm object whose inputs have changed.
 
-    Examples are a secret's pause, Vault's answer for a path, and an entry in the memory. A key is
-    the id or name by which the object's group is found.
+    ``before`` and ``after`` are the inputs of two decisions. Examples of a change are a secret's
+    pause, Vault's answer for a path, and an entry in the memory. The planner uses each id or name
+    as a key to find the group that it must decide again.
     """
     yield from _keys_changed_in_swarm(before.swarm, after.swarm)
     yield from _keys_changed_in_vault(before, after)
@@ -138,11 +139,11 @@ def _keys_changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
 
 
 def _keys_changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
-    """Yield a key for each secret or swarm object whose entry in the memory has changed.
+    """Yield the id or name of each secret or swarm object whose entry in the memory has changed.
 
-    Not every field of the memory needs comparing. A secret with a backoff, or with a version that
-    is still being tried, is decided in every cycle anyway. And a time that is not remembered yet
-    counts as now.
+    Some fields of the memory need no comparing. A secret with a backoff, or with a version that is
+    still being tried, is decided in every cycle anyway. And a newly remembered time changes
+    nothing, since the previous decision used the current time in its place.
     """
     former, memory = before.memory, after.memory
     yield from map(secret_key, changed_keys(former.seen, memory.seen))

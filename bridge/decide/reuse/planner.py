@@ -56,8 +56,8 @@ class IncrementalPlanner:
     only costs time.
 
     Attributes:
-        decided_count: How many secrets the latest plan was decided for; the others' results were
-            reused.
+        decided_count: How many secrets were decided afresh for the latest plan, rather than taken
+            from the cache.
     """
 
     def __init__(self) -> None:
@@ -96,7 +96,7 @@ class IncrementalPlanner:
 
         Args:
             postpones: Whether the caller will leave non-urgent writes, such as removals, to a later
-                cycle. If so, they are copied from the cache instead of being decided again.
+                cycle. If so, those writes are copied from the cache instead of being decided again.
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
@@ -121,7 +121,10 @@ class IncrementalPlanner:
         outcomes: Iterable[Outcome],
         now: float,
     ) -> Memory:
-        """Return the memory for the next cycle, given the inputs of the latest decision."""
+        """Return the memory for the next cycle, recomputed only for the groups that were decided.
+
+        The caller passes the same inputs as to the latest call of ``decide``.
+        """
         keys, self._keys_to_remember = self._keys_to_remember, set()
         if keys is None:
             return next_memory(resolved, memory, world, outcomes, now)
@@ -141,7 +144,10 @@ class IncrementalPlanner:
     # --- what to decide ---------------------------------------------------------------------------
 
     def _update_index_and_get_changed_keys(self, inputs: Context) -> set[Key]:
-        """Update the index of links between secrets and services; return the keys that changed."""
+        """Update the index of which services use which secrets; return the changed objects' keys.
+
+        A key is the id or name by which the index finds an object's group.
+        """
         keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
@@ -152,7 +158,7 @@ class IncrementalPlanner:
     def _keys_due_for_new_decision(
         self, before: Context, inputs: Context, postpones: bool
     ) -> Iterator[Key]:
-        """Yield the keys of the secrets and services that need a new decision even if unchanged.
+        """Yield the id or name of each secret or service that must be decided even if unchanged.
 
         For example, their cached result has expired, or they have a backoff or a pending request.
         """
@@ -181,11 +187,10 @@ class IncrementalPlanner:
         return secret in self._results and self._results[secret].is_synced_and_idle
 
     def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
-        """Return the group plus, for each shared secret, one other service with a running task.
+        """Return the group, plus one running service for each secret that is used outside it too.
 
-        A secret is shared if services outside the group use it too. The group's own services may
-        have no running task. Decided with them alone, the secret could get another result than with
-        all its services.
+        Such a secret is decided with only the services in the group. If none of those has a running
+        task, the result could differ from a decision with all the secret's services.
         """
         own = group.services
         running = set()
@@ -198,10 +203,10 @@ class IncrementalPlanner:
         return group | self._group_of(map(service_key, running)) if running else group
 
     def _with_next_queued_services(self, group: LinkedObjects, inputs: Context) -> LinkedObjects:
-        """Return the group plus the next services that wait for a slot of ``max_in_flight``.
+        """Return the group, plus the first services in the queue for ``max_in_flight``.
 
-        One more service is added than there are slots. At least one of them must therefore go on
-        waiting, so the services behind them in the queue need no new decision.
+        ``max_in_flight + 1`` services are added. At least one of them must go on waiting, and so
+        must all services behind it in the queue. Those therefore need no new decision.
         """
         changed = group.services
         positions = (position for name, position in self._queue.items() if name not in changed)
@@ -265,10 +270,10 @@ class IncrementalPlanner:
     def _extend_results_to_all_services(
         self, results: dict[str, SecretResult], group: LinkedObjects
     ) -> list[str]:
-        """Extend ``results`` to the services outside the group that use the group's secrets.
+        """Complete ``results`` for the group's secrets that services outside the group use too.
 
-        Such a shared secret was decided with the group's services only. If its new result agrees
-        with the cached one, the other services' conditions are taken from the cache.
+        Such a secret was decided with only the group's services. If its new result agrees with the
+        cached one, the conditions of the services outside the group are taken from the cache.
 
         Returns:
             The names of the secrets whose results disagree. The caller must decide them again,
@@ -346,8 +351,12 @@ def _with_cached_results(
 ) -> Plan:
     """Return a group's plan, extended by the cached results of the secrets outside the group.
 
-    They add their postponed actions, their wakeup times, whether a rollout is under way, and the
-    ids of their credentials that are not known to work.
+    Each cached result adds these to the plan:
+
+    - The secret's postponed actions.
+    - The time at which it next needs a cycle.
+    - Whether one of its rollouts is under way.
+    - The ids of its credentials that are not known to work.
     """
     chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
     moving = plan.moving

@@ -1,10 +1,10 @@
 """Splits a decision by secret and service, and says for how long each part may be reused.
 
 Services that share a secret form a group, which is decided together. Say that 1,000 services use
-`ca_bundle`: a change of any one would have all of them decided again. So a secret with three or
-more services links none of them while it is *at rest*: it is not leased, its newest version is
-good, it is ``Synced``, and nothing is due or held for it. A service's group then includes the
-versions of that *shared* secret, but not its other services.
+`ca_bundle`: a change of any one would have all of them decided again. To avoid that, a secret with
+three or more services does not join them into one group while it is *at rest*. That means that it
+is not leased, its newest version is good, it is ``Synced``, and nothing is due or held for it. A
+service's group then includes the versions of that *shared* secret, but not its other services.
 
 The decision about such a group gives a partial result for the shared secret. One further service
 with a running task is included, since the group's own may have none. The partial result must equal
@@ -54,7 +54,8 @@ class SecretResult:
     """The part of a plan that concerns one secret, which is cached so that later cycles reuse it.
 
     Attributes:
-        creations: The actions that mirror a new version. They stay valid until carried out.
+        creations: The actions that mirror a new version. They can be reused until they are carried
+            out.
         postponed: The non-urgent actions, which may wait for a later read of the whole swarm.
         unconfirmed: Ids of the generations whose credential is not known to be valid.
         is_rolling: Whether any of its services is reported as rolling.
@@ -78,7 +79,7 @@ class SecretResult:
 
 @dataclass(frozen=True, slots=True)
 class ServiceDeadlines:
-    """The two times that are cached with the decision about a service.
+    """When a service next needs a cycle, and when the cached decision about it expires.
 
     Attributes:
         wake_at: When the service needs a cycle even if no event comes; infinity if never.
@@ -149,11 +150,12 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
 def extend_result_to_all_services(
     partial: SecretResult, earlier: SecretResult, services: Collection[str]
 ) -> SecretResult | None:
-    """Extend the decision about a secret from some of its services to all of them, if possible.
+    """Turn a secret's result for some of its services into one for all; None if that is unsafe.
 
-    The other services have not changed since ``earlier``. So if the two results agree, ``earlier``
-    is still right, and only gets the new task counts and rollout phases. If they differ, the answer
-    is None, and the caller must decide all services.
+    The services outside ``services`` have not changed since ``earlier`` was cached. So if
+    ``partial`` agrees with ``earlier``, then ``earlier`` is still right. It is returned with the
+    new task counts and rollout phases. If the two disagree, the result is None, and the caller must
+    decide the secret again with all its services.
 
     Args:
         partial: The new result, which was decided with ``services`` alone.
@@ -183,7 +185,8 @@ def extend_result_to_all_services(
 def _without_task_counts_and_phase(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
     """Return services' conditions without their task counts and rollout phase, for comparing.
 
-    The rollout of another secret changes those two fields as well, so they must not count.
+    Those two fields also change when another secret of the service is rolled out. A difference in
+    them does not mean that this secret's result has changed.
     """
     return [replace(service, tasks=None, phase=None) for service in services]
 
@@ -252,10 +255,10 @@ def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float
 
 
 def _times_when_tasks_stop_being_recent(rollout: ServiceRollout) -> Iterator[float]:
-    """Yield the times at which the service's tasks stop counting as recently started or failed.
+    """Yield the times at which a service's tasks stop counting as recently started or failed.
 
-    No rule asks for a cycle at these times. The decision about the service may change then, though,
-    so its cached result must expire.
+    No cycle needs to start at these times. But a decision about the service may come out
+    differently afterwards, so its cached result must expire.
     """
     for task in rollout.observed.tasks:
         for start in (task.created, task.seen):
