@@ -234,7 +234,7 @@ class _ReplacementForecast:
 
         - An operator has paused the secret.
         - The state config is lost.
-        - The evidence for auditors cannot be written.
+        - The evidence for auditors cannot be written, and that holds up changes.
         - An earlier attempt to create the next version was refused.
         """
         swarm = self._context.swarm

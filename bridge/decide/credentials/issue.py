@@ -206,8 +206,8 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     - One that has failed.
     - One that is quarantined, and that no service has.
 
-    If none is left, the result is the newest failed generation that is in a service's spec, or else
-    the newest such generation that is being retired. Without either, it is None.
+    If none is left, only generations in a service's spec count. The result is then the newest one
+    that has failed, or else the newest one that is being retired. Without either, it is None.
 
     While some service has a retired or lost credential, a generation that is in a service's spec is
     preferred to one that is in no spec.

@@ -531,9 +531,9 @@ def _is_revocation_stuck(lease: Life, now: float) -> bool:
 
 
 def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
-    """Return a hold for an expired lease that Vault fails to revoke; Vault itself retries.
+    """Return the next step, with a hold, for a lease that Vault fails to revoke.
 
-    The failure goes through three stages:
+    Retrying is left to Vault. The failure goes through three stages:
 
     1. One try has failed, for example because the database timed out. Vault waits 14 to 30 s before
        the second try, 50 s before the third, and longer each time. The second or third usually

@@ -69,8 +69,8 @@ class Generation:
         mirror: The version whose Docker secret holds the credential.
         lease, custody: The lifetimes of its lease and of its custody token, if Vault found them.
         lease_gone, custody_gone: Whether Vault answered that the lease or the token does not exist.
-        hard_end: Its maximum expiry: the time beyond which its lease or its custody token cannot be
-            renewed; None if unknown.
+        hard_end: Its maximum expiry: the earliest of all limits on its lifetime, such as those of
+            its lease and of its custody token; None if unknown.
         longest: When the lease reaches its role's ``max_ttl``, which is one limit on ``hard_end``;
             None if unknown.
         unknown: Why the credential could not be looked up; None if it could.

@@ -199,7 +199,7 @@ def quarantines_caused_by_failures(version: SecretVersion) -> list[Quarantine]:
 def is_suspect(version: SecretVersion) -> bool:
     """Return whether a generation is quarantined as only one possible cause of a failure.
 
-    That happens if the failed update also brought a new version of another secret.
+    For example, the failed update also brought a new version of another secret.
     """
     return bool(version.quarantines(QuarantineCause.SUSPECT))
 
