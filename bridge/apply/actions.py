@@ -130,11 +130,14 @@ class Applier:
 
     Args:
         look: Reads the whole swarm, for actions that need a fresh view.
-        fence: Renews the leader's lease; returns whether that was acknowledged.
-        whole: Opens a block that gets a grace period to finish after a stop.
+        fence: Renews the leader's lease, to make sure that this bridge still leads; returns whether
+            that succeeded.
+        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
+            told to stop.
         tell: Called with each outcome as soon as it is known, before the next action begins.
         clock: Monotonic seconds.
-        writes: Continues slow Vault writes in the background; a later plan gets their outcomes.
+        writes: Continues slow Vault writes in the background. A later call of ``apply`` returns
+            their outcomes.
     """
 
     def __init__(
@@ -182,9 +185,9 @@ class Applier:
         )
 
     def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
-        """Update the copies of versions' labels. Call this before ``apply`` for the view.
+        """Update the copies of versions' labels; call this before applying a plan for ``view``.
 
-        The copies follow from the swarm alone and change no service, so no plan lists these writes.
+        No plan lists these writes, because they depend only on the swarm and change no service.
         Only a failed write is reported.
         """
         now = self._clock()
@@ -260,9 +263,10 @@ class Applier:
                 return
 
     def _has_time_to_mirror(self) -> bool:
-        """Return whether this cycle has time left to mirror a version.
+        """Return whether this cycle has time left to copy another version from Vault.
 
-        The time starts when the cycle first calls this method.
+        Each cycle may spend only a limited time on mirroring, counted from its first call of this
+        method.
         """
         if self._mirror_deadline is None:
             self._mirror_deadline = self._clock() + self._mirror_seconds
@@ -352,11 +356,11 @@ class Applier:
         comparer: ContentComparer,
         read: ReadVersion,
     ) -> Outcome:
-        """Create a version's Docker secrets, with labels that compare it with earlier versions.
+        """Create a version's Docker secrets, with labels on how it differs from earlier versions.
 
-        Nothing is created if a Docker secret of the same Vault version, ``action.former``, already
-        holds the same bytes. Only its label ``shape``, which records how the content is rendered,
-        is updated then.
+        The swarm may already have a Docker secret for this Vault version, ``action.former``. If
+        that holds the same bytes, nothing is created. Only its label ``shape`` is updated, which
+        records the settings with which the content was rendered.
         """
         if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
@@ -431,11 +435,12 @@ class Applier:
     def _write_rollout_records_together(self, action: Annotate) -> bool:
         """Write all of the plan's rollout records for one Docker secret in a single request.
 
-        Return False if ``action`` is not one of several such records, or if the engine refuses the
-        request. The caller then writes each record separately (I8).
+        Return False if ``action`` is not one of several such records, or if Docker refuses the
+        request. The caller then writes each record separately, so that one service's problem holds
+        up no other service (I8).
 
-        A record may thus be written for a service whose update is never sent. A crash leaves the
-        same state, and the next cycle sends the update or drops the record.
+        A record may thus be written for a service whose update is never sent. That is harmless: a
+        crash leaves the same state, and the next cycle sends the update or drops the record.
         """
         records = self._batches.pop(action.secret_id, ())
         if len(records) < _SMALLEST_BATCH or not any(record is action for record in records):
@@ -475,9 +480,11 @@ class Applier:
     ) -> Outcome:
         """Apply ``change`` to a service's spec, and send the update as a compare-and-set.
 
-        Nothing is sent if the service's task template has changed since the decision. Other
-        changes, such as new labels or a new scale, are kept. The exception is a service whose tasks
-        are never restarted: there, a new scale stops the update too.
+        Nothing is sent if the service's task template has changed since the plan was made. Other
+        changes made since then, such as new labels or a new scale, are kept.
+
+        If the service's tasks are never restarted, a new scale also prevents the update. A
+        scheduler may just have started a run, which the update would restart.
         """
         for attempt in range(_MAX_UPDATE_ATTEMPTS):
             raw = self._swarm.service(action.service_id)

@@ -44,8 +44,8 @@ _ALIAS_DEPLOYED_MESSAGE = "a deploy has named the alias in the meantime"
 class IssuedCredentialValues:
     """Keeps the values of issued credentials, to create their aliases later.
 
-    Vault returns such a value only once. It is kept while its generation is valid, and in memory
-    only (I6).
+    Vault returns such a value only once. It is kept while its generation is valid. It stays in
+    memory, because no secret value may be written to a file or label (I6).
     """
 
     def __init__(self) -> None:
@@ -58,7 +58,7 @@ class IssuedCredentialValues:
         return frozenset(self._values)
 
     def keep(self, name: str, data: FileContents) -> None:
-        """Keep the value of a generation that is about to be stored."""
+        """Keep the value of a credential that is about to become the Docker secret ``name``."""
         self._values[name] = data
         self._once_valid.discard(name)
 
@@ -74,8 +74,8 @@ class IssuedCredentialValues:
     def forget_invalid(self, valid: Collection[str]) -> None:
         """Drop the values of the credentials that were valid at an earlier call, and no longer are.
 
-        ``valid`` has the Docker names of the generations that are valid now. A value whose name was
-        never in it is kept, since the latest read of the swarm may be older than its generation.
+        ``valid`` has the Docker names of the generations that are valid now. A value is kept if no
+        call has listed its name yet: its credential may be newer than the latest read of the swarm.
         """
         for name in self._once_valid.difference(valid):
             self.forget(name)
@@ -88,7 +88,8 @@ class AliasSwitcher:
     """Switches aliases: removes each one, and creates it with the value of another version.
 
     Args:
-        whole: Opens a block that gets a grace period to finish when the bridge is stopped.
+        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
+            told to stop.
         copies: Supplies the labels for a new alias: copies of versions' labels, and the labels
             that other tools had put on the former alias.
     """
@@ -143,8 +144,9 @@ class AliasSwitcher:
     def _checked_value_for_alias(self, action: SwitchAlias) -> FileContents | None:
         """Return the value for a new alias, after checking that the version holds the same bytes.
 
-        The value comes from memory or from Vault. Return None if it is no longer available. Raises
-        ``VaultRefused`` if Vault and the configuration now give other bytes.
+        The value comes from memory, or is read from Vault and rendered again. Return None if it is
+        no longer available. Raises ``VaultRefused`` if the rendered value differs from the
+        version's Docker secret, because Vault's data or the configuration has changed.
         """
         version = action.version
         if kept := self._values.get(version.docker_name):
@@ -175,10 +177,11 @@ class AliasSwitcher:
         return has_content(self._swarm, available, {file: data[file] for file in available})
 
     def _replace_previous_spec(self, service_id: str, action: SwitchAlias) -> bool:
-        """Push a service's ``PreviousSpec`` out if it names an alias that is about to be removed.
+        """Overwrite a service's ``PreviousSpec`` if it names an alias that will be removed.
 
-        A rollback to a spec with a removed secret would fail (I1). Changing a service label makes
-        the current spec the previous one, without restarting a task.
+        A rollback to a spec with a removed Docker secret would fail, so no previous spec may still
+        name the alias (I1). This changes a label of the service. Swarm then makes the current spec
+        the previous one, without restarting a task.
 
         Returns:
             False if a deploy has put the alias into the current spec since the decision. The
@@ -211,7 +214,9 @@ class AliasSwitcher:
     def _replace_aliases(
         self, action: SwitchAlias, data: FileContents, driver: str
     ) -> dict[str, str]:
-        """Remove all aliases before creating any, so that no deploy gets files of two versions.
+        """Remove a secret's aliases, and create them again with the value in ``data``.
+
+        All aliases are removed before any is created, so that no deploy gets files of two versions.
 
         Returns:
             The file name of each alias that now belongs to the version, by the alias's id.

@@ -32,8 +32,8 @@ def content_dates_of(
 ) -> ContentDates | None:
     """Return when each file of a new version first had its value.
 
-    Return None if no earlier version had any of these values. A version that is being created for a
-    second time always gets dates.
+    Return None if all the values are new, so that no file is older than the version. A version that
+    is being created for a second time gets dates even then.
 
     Args:
         read: Reads an earlier version from Vault. Pass one to share its cache with other callers.
@@ -58,9 +58,10 @@ def content_dates_of(
 
 
 def has_only_earlier_values(dates: ContentDates | None, action: CreateSecret) -> bool:
-    """Return whether every file of a new version repeats the value of some earlier version.
+    """Return whether a new version only repeats earlier values, and so is not a rotation.
 
-    ``dates`` must also say that the version does not count as a rotation.
+    Every file must have had its value in some earlier version. In addition, ``dates.unchanged``
+    must be set, which says that services have already had content that is at least as recent.
     """
     if dates is None or not dates.unchanged:
         return False
@@ -81,9 +82,9 @@ def _is_not_a_rotation(action: CreateSecret, dates: ContentDates) -> bool:
 def _oldest_content_date_in_swarm(
     comparer: ContentComparer, action: CreateSecret, file: str
 ) -> str | None:
-    """Return when a file first had its new value, as far as existing Docker secrets show that.
+    """Return the oldest content date among the Docker secrets that equal a new version's ``file``.
 
-    The result is None if none of them holds that value.
+    The result is None if no existing Docker secret holds that value.
     """
     candidates: list[tuple[str, StoredFile]] = []
     for version_id, dates in action.earlier_content.dates.items():
@@ -100,7 +101,10 @@ def _oldest_content_date_in_swarm(
 def _oldest_content_dates_in_vault(
     read: ReadVersion, action: CreateSecret, data: FileContents
 ) -> Iterator[tuple[str, str]]:
-    """Yield each file with the time of the oldest version in Vault that gives the same value."""
+    """Yield each file of a new version with the time at which Vault first had its value.
+
+    A file is left out if no earlier version in Vault has that value.
+    """
     undated = action.content.by_file
     for identity in action.earlier_content.in_vault:
         try:
@@ -126,7 +130,7 @@ def _oldest_content_dates_in_vault(
 def _content_dates_before_resync(
     action: CreateSecret, data: FileContents
 ) -> Iterator[tuple[str, str]]:
-    """Yield each file with its former content date, if `resync` is creating the version again."""
+    """Yield each file with its existing content date, if `resync` is creating the version again."""
     recreated = action.earlier_content.recreated
     if recreated:
         for file in data:

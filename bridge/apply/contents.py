@@ -31,8 +31,9 @@ def create_version_secrets(
 ) -> DockerSecret:
     """Create a Docker secret for each file of a version; return the one that is created last.
 
-    That last Docker secret has the version's labels, so the version exists only once all its files
-    do (I10). The result's creation time is 0, because the engine's answer has none.
+    Only that last Docker secret has the labels that make it a version. A crash therefore never
+    leaves a version with some of its files missing (I10). The result's creation time is 0, because
+    Docker's answer does not include it.
 
     Raises the errors of ``Swarm.create_secret``. A later cycle removes any Docker secrets left
     behind.
@@ -58,10 +59,10 @@ def has_content(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: Fil
 
 
 def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str, StoredFile]:
-    """Return the Docker secrets of an existing version, by file name.
+    """Return the Docker secrets of an earlier version, by file name.
 
-    ``version`` is the id and Docker name of one of the versions with which ``action`` compares its
-    new content.
+    ``version`` is that version's id and Docker name. ``action`` lists the files of each earlier
+    version with which its new content is to be compared.
     """
     return action.files.get(version[0]) or {"": StoredFile(*version)}
 
@@ -106,7 +107,7 @@ def labels_naming_equal_secrets(
     data: FileContents,
     comparer: ContentComparer | None = None,
 ) -> dict[str, str]:
-    """Return the labels that list earlier Docker secrets with a new version's content.
+    """Return labels for a new version that name the earlier Docker secrets with the same content.
 
     The content repeats when, for example, a write changed only another field of the path.
     """
@@ -132,8 +133,8 @@ def _secret_ids_equal_except_newline(
 ) -> Iterator[str]:
     """Yield the ids of earlier Docker secrets that equal a new file, ignoring a trailing newline.
 
-    An earlier version counts only if at least one of its files does differ by that newline. The ids
-    become ``SecretVersion.alike``.
+    An earlier version is skipped if all its matching files are exactly equal, newline included. The
+    ids are stored in the new version's label ``alike``.
     """
     for version in action.earlier:
         stored = stored_files(action, version)

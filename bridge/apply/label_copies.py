@@ -43,9 +43,10 @@ Json = dict[str, Any]
 
 
 class SwarmWithLabelCopies(SwarmWrapper):
-    """A Swarm client that falls back on a copy of a version's labels if the version is removed.
+    """A Swarm client that can still read and write a version's labels after the version's removal.
 
-    The copies are labels on other Docker secrets or on the state config.
+    It then uses the copies of those labels, which are stored on other Docker secrets or on the
+    state config.
     """
 
     def __init__(self, swarm: WritableSwarm, instance: str) -> None:
@@ -142,8 +143,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def label_copies_for_alias(self, version: SecretVersion) -> dict[str, str]:
         """Return the copies of versions' labels that a new alias of ``version`` must carry.
 
-        The alias gets them when it is created. A deploy may follow at once, after which the alias
-        is the secret's only Docker secret in a spec, and so the only one safe from a clean-up.
+        The alias needs them from the moment that it is created. A deploy may follow at once and put
+        the alias in place of the version in every spec. The alias is then the only one of the
+        secret's Docker secrets that Docker would refuse to remove.
         """
         holders = self._copy_holders.get(version.secret)
         return holders.copies | holders.copy_of(version) if holders else {}
@@ -160,9 +162,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
         }
 
     def save_labels_of_other_tools(self, alias: Alias) -> dict[str, str]:
-        """Save other tools' labels of an alias on the secret's versions, and return those labels.
+        """Save the labels that other tools have put on an alias, and return them.
 
-        Call this before the alias is removed, so that a crash does not lose them.
+        They are saved on the secret's versions. Call this before the alias is removed, so that a
+        crash does not lose them.
         """
         labels = _spec_labels(self._swarm.secret(alias.id))
         label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
@@ -227,7 +230,10 @@ class SwarmWithLabelCopies(SwarmWrapper):
             self._swarm.remove_secret(secret_id)
 
     def holds(self, secret_id: str, name: str, data: Concealed) -> bool:
-        """Return whether a Docker secret holds ``data``; if it was removed, compare its alias."""
+        """Return whether a Docker secret's content equals ``data``.
+
+        If the Docker secret was removed, the alias that has its value is compared instead.
+        """
         if not self._view.exists(secret_id):
             secret_id, name = self._view.alias_by_removed_secret_id.get(
                 secret_id, (secret_id, name)
@@ -264,9 +270,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
         )
 
     def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
-        """Return the ids of the Docker secrets that have ``label``, or are chosen to hold copies.
+        """Return the ids of the Docker secrets that have ``label``, or are chosen to store copies.
 
-        Only the existing Docker secrets of ``secret`` count.
+        Only existing Docker secrets that belong to the bridge's secret ``secret`` count.
         """
         holders = self._copy_holders.get(secret)
         if holders is None:

@@ -69,10 +69,11 @@ def _precheck_refusal(action: MintGeneration, credential: NewCredential) -> str 
 
     The result is empty if the login succeeded, and None if it was not tried.
 
-    A refused credential is a failed generation like any other, except that no service ever referred
-    to it. It is retired, and the next one is issued after a backoff.
+    A refused credential is treated like any generation that has failed, although no service has had
+    it. It is retired, and the next credential is issued after a backoff.
 
-    Raises ``VaultRefused`` if the login cannot be tried now and services can afford to wait.
+    Raises ``VaultRefused`` if the login cannot be tried now. If services cannot wait for a later
+    try (``action.untried``), the result is None instead.
     """
     if action.precheck is None:
         return None
@@ -96,7 +97,11 @@ def _credential_ids(generations: Iterable[Leased | None]) -> frozenset[str]:
 
 
 def _reason_not_to_revoke(action: TendGeneration, leased: Leased, view: SwarmView) -> str:
-    """Return why a credential must not be revoked after all (I4); empty if it may be."""
+    """Return why a planned revocation must be skipped; empty if it may go ahead.
+
+    The credential must be marked as retiring. It must also not be in use (I4), unless
+    ``action.even_used`` is set.
+    """
     if not leased.retiring:
         return _NOT_MARKED_MESSAGE
     return (
@@ -107,13 +112,16 @@ def _reason_not_to_revoke(action: TendGeneration, leased: Leased, view: SwarmVie
 
 
 class LeaseManager:
-    """Issues, renews and revokes generations.
+    """Issues, renews and revokes credentials and certificates in Vault.
 
     Args:
         look: Reads the whole swarm.
-        fence: Renews the leader's lease; returns whether that was acknowledged.
-        whole: Opens a block that gets a grace period to finish after a stop.
-        writes: Runs the writes to Vault; with it, any method may raise ``WriteStillRunning``.
+        fence: Renews the leader's lease, to make sure that this bridge still leads; returns whether
+            that succeeded.
+        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
+            told to stop.
+        writes: Runs the writes to Vault, and continues slow ones in the background. If it is given,
+            any method may raise ``WriteStillRunning``.
     """
 
     def __init__(
@@ -147,10 +155,12 @@ class LeaseManager:
     def issue(self, action: MintGeneration) -> Outcome:
         """Issue a credential in Vault, and store it in a new Docker secret.
 
-        The custody token starts with a short life, and a later action makes it permanent once the
-        Docker secret exists. So a credential that is never stored expires by itself. If the
-        engine's answer to the creation is lost, the next read of the swarm settles it: the
-        credential is kept only if the Docker secret is found.
+        The custody token, which owns the credential's lease, starts with a short TTL. A later
+        action makes the token permanent once the Docker secret exists. So a credential that is
+        never stored expires by itself.
+
+        Docker's answer to the creation may be lost. The credential is then kept only if the next
+        read of the swarm finds the Docker secret.
         """
         view = self._read_swarm()
         generations = view.versions_of(self._instance, action.secret)
@@ -184,8 +194,9 @@ class LeaseManager:
     def label_for_where_role_creates_users(self, role: Source) -> dict[str, str]:
         """Read a database role; return a label that says where it creates and drops its users.
 
-        This is for a lease that a pipeline has obtained and written to KV. After an error from
-        Vault, the result is empty.
+        The label is for a credential that the bridge did not issue: another program got it from
+        this role, and wrote it to a KV path with its lease. After an error from Vault, the result
+        is empty.
         """
         try:
             return user_location_label(self._vault.leases.role(role, patient=False))
@@ -197,9 +208,10 @@ class LeaseManager:
     ) -> Outcome:
         """Store a new credential in a Docker secret, and revoke the credential if that fails.
 
-        It is not revoked if the Docker secret may have been created all the same. If Vault has
-        returned the lease, token or serial of an existing generation, nothing is stored or revoked,
-        and ``VaultRefused`` is raised.
+        It is not revoked if Docker's answer is missing, since the Docker secret may then exist.
+
+        A cache in front of Vault may return the lease, token or serial of an existing generation.
+        In that case nothing is stored or revoked, and ``VaultRefused`` is raised.
         """
         if existing_handles & _credential_ids([Leased.read(credential.labels)]):
             raise VaultRefused(
@@ -233,7 +245,7 @@ class LeaseManager:
         absent: Collection[str] = (),
         except_ids: Collection[str] = (),
     ) -> bool:
-        """Read the swarm; return whether anything uses a recent password of a static database role.
+        """Read the swarm; return whether a static role's password from ``created`` on is in use.
 
         Args:
             created: The time at which Vault rotated the role. Only the password from that rotation
@@ -305,9 +317,10 @@ class LeaseManager:
     tend = renew_or_revoke  # released name
 
     def _prepare_write_and_confirm_lead(self, action: TendGeneration) -> _Write | str:
-        """Prepare an irreversible write, then renew the leader's lease to be sure of still leading.
+        """Prepare an irreversible write, then make sure that this bridge is still the leader.
 
-        Return a function that makes the write, or a message that says why it must not be made.
+        It makes sure by renewing the leader's lease. Return a function that makes the write, or a
+        message that says why the write must not be made.
         """
         if action.step == CredentialStep.MAKE_PERMANENT:
             write = self._prepare_renewal(action)
@@ -394,7 +407,11 @@ class LeaseManager:
     def _prepare_certificate_revocation(
         self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        """Prepare the revocation of a certificate, unless it must stay valid (I4)."""
+        """Prepare the revocation of a retired certificate, unless it is still in use (I4).
+
+        ``action.even_used`` overrides that check. A certificate that another version holds too is
+        never revoked.
+        """
         source = origin.identity.source
         if source.ending != InvalidatedBy.EXPIRY or not leased.serial:
             return _NOT_OURS_MESSAGE
@@ -406,11 +423,11 @@ class LeaseManager:
     def _prepare_role_rotation(
         self, action: TendGeneration, origin: VersionOrigin, leased: Leased, view: SwarmView
     ) -> _Write | str:
-        """Prepare the rotation of a static role, which invalidates a retired password.
+        """Prepare the rotation of a static role in Vault, which invalidates a retired password.
 
-        The role is not rotated while that password or a later one is in use. If the retired
-        password must be invalidated even while in use (``action.even_used``), only a later one
-        prevents the rotation.
+        Normally the role is not rotated while the retired password or a later password is in use.
+        With ``action.even_used``, the retired password may still be in use, but a later password
+        must not be.
         """
         source, created = origin.identity.source, origin.identity.created
         if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):

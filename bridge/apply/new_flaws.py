@@ -22,7 +22,7 @@ def new_flaws(
     read: ReadVersion,
     has_same_bytes: Callable[[StoredFile, str], bool],
 ) -> list[Flaw]:
-    """Return the signs of damage in a new version that none of its ``predecessors`` had.
+    """Return the signs of damage in a new version that no version in ``predecessors`` had.
 
     An example of such a flaw is a field that has become empty. The result is empty if there is no
     earlier version to compare with. Raises ``VaultError``.
@@ -59,10 +59,11 @@ def _is_new_flaw(
     former: Mapping[str, object] | None,
     predecessor: SecretVersion,
 ) -> bool:
-    """Return whether a sign of damage in a new version was absent from the earlier ``predecessor``.
+    """Return whether a sign of damage is new, compared with the earlier version ``predecessor``.
 
-    ``fields`` has the new version's KV fields. ``former`` has those of the earlier version, or is
-    None if Vault cannot supply them. The caller has ruled out that the file's bytes are unchanged.
+    ``fields`` has the new version's KV fields. ``former`` has the earlier version's KV fields, or
+    is None if Vault cannot supply them. Call this only for a file that was not found to have the
+    same bytes in both versions.
     """
     if flaw.field is None:
         return True

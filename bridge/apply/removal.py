@@ -40,7 +40,7 @@ READ_VALID_SECONDS = 1.0
 
 @dataclass(slots=True)
 class _SwarmReadForRemovals:
-    """One read of the swarm that several removals share, until a deadline or a count is reached."""
+    """One read of the swarm, which is reused for a limited time and number of removals."""
 
     view: SwarmView
     valid_until: float

@@ -53,11 +53,11 @@ def version_that_introduced_content(
 
 
 def _origin_of_repeated_content(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
-    """Return which version introduced the content that a new version repeats from ``preceding``.
+    """Return which version introduced a value that a new version repeats from ``preceding``.
 
-    The answer is the same as for ``preceding``. If the rotation to that content is still
-    unfinished, the new version becomes part of it: the result's ``through`` is then the new
-    version's number.
+    Say that version 4 introduced the value, and version 5 repeats it. The result for version 6 is
+    then version 4 too. If the rotation to that value is still unfinished, version 6 becomes part of
+    that rotation, and the result's ``through`` is 6.
     """
     since = preceding.since or ContentOrigin(preceding.identity.version, preceding.identity.created)
     through = since.through or since.version

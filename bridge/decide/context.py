@@ -26,7 +26,7 @@ class Context:
 
     Attributes:
         now: Seconds since the epoch. No rule reads a clock.
-        unmet: Holds for the trees, paths and labels that ``resolve`` could not satisfy.
+        unmet: Holds for the trees, paths and service labels that could not be turned into secrets.
     """
 
     desired: Desired
@@ -82,7 +82,7 @@ class Context:
 
     @cached_property
     def hand_made(self) -> tuple[HandMadeSecret, ...]:
-        """The hand-made Docker secrets that may hold a former value of any secret."""
+        """The hand-made Docker secrets that may hold a former value of one of our secrets."""
         return tuple(
             find_hand_made_secrets(self.desired.secrets, self.unconfigured_versions, self.swarm)
         )

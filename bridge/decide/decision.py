@@ -11,14 +11,18 @@ from bridge.model.cycle.conditions import Hold
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Decision:
-    """Actions, holds and wakeup times, in the order in which they were decided.
+    """The result of one step of a cycle: its actions, holds, notices and wakeup times.
+
+    Each of them is listed in the order in which it was decided.
 
     Attributes:
-        chains: Sequences of actions; each chain is independent of the others.
+        chains: Sequences of actions. A failed action ends only its own sequence.
         holds: Changes that are wanted and not made now, with the reasons.
         notices: Information that needs no action.
-        wake: Times at which time alone may change the decision, seconds since the epoch.
-        ending: Whether a revocation or expiry is under way that a run should wait for.
+        wake: Times at which to decide again even if nothing has changed, in seconds since the
+            epoch.
+        ending: Whether a credential is being revoked or is expiring, and `sync` should wait for
+            that.
         wake_by_secret: ``(secret name, time)`` for each time in ``wake`` that concerns one secret.
     """
 
@@ -30,9 +34,10 @@ class Decision:
     wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
 
     def with_wakeups_assigned_to(self, secret: str) -> Decision:
-        """Return the decision with a note that all its wakeup times belong to ``secret``.
+        """Return the decision with a note that all its wakeup times concern only ``secret``.
 
-        When such a time comes, only that secret's cached result expires.
+        Results are cached between cycles. When such a time comes, only the cached result for that
+        secret is discarded.
         """
         if not self.wake:
             return self

@@ -1,8 +1,9 @@
-"""Finds the hand-made Docker secrets that may hold a former value of a secret (I16).
+"""Finds the hand-made Docker secrets that may hold a former value of a secret.
 
 Say that ``api`` still has ``tls_cert_v4``, which somebody made before the entry ``tls`` existed.
 The bridge cannot read it, so it may hold any former value of that Vault path. While a spec or a
-task has it, or it has the name of an alias, no value of the path counts as unused.
+task has it, or it has the name of an alias, no value of the path counts as unused: the bridge
+reports success only on positive evidence (I16).
 
 The rule still applies after the entry is removed from the configuration, for as long as its
 versions are stored and nobody runs ``forget``. The names to look for then come from those versions:
@@ -29,10 +30,12 @@ from bridge.model.versions.source import Source
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class HandMadeSecret:
-    """A hand-made Docker secret that is in use, or that any deploy may bring into use.
+    """A hand-made Docker secret that may hold a former value of one of the bridge's secrets.
+
+    Either it is in use, or it has the name of an alias, so that any deploy may bring it into use.
 
     Attributes:
-        secret: The name of the secret that it belongs to.
+        secret: The name of the bridge's secret that it belongs to.
         entry: That secret's entry; None if it has left the configuration.
         sources: The Vault paths whose former values the Docker secret may hold.
     """
@@ -50,8 +53,8 @@ def find_hand_made_secrets(
 ) -> Iterator[HandMadeSecret]:
     """Yield the hand-made Docker secrets that may hold a former value of one of our secrets.
 
-    Those of the configured ``secrets`` come first. Then come those of the secrets that have left
-    the configuration, whose versions ``unmapped`` has by name.
+    The configured ``secrets`` are searched first, and then the secrets that have left the
+    configuration. ``unmapped`` has the versions of the latter, by secret name.
     """
     in_use = hand_made_in_use(secrets, swarm)
     for entry in secrets:
@@ -91,10 +94,11 @@ def _default_docker_names(version: SecretVersion) -> list[str]:
 def record_hand_made_names(
     versions: Sequence[SecretVersion], hand_made: Sequence[HandMadeSecret]
 ) -> Iterator[Annotate]:
-    """Yield a label write that lists a secret's hand-made Docker secrets on its newest version.
+    """Yield an action that records the names of a secret's hand-made Docker secrets in a label.
 
-    The label lets the bridge find them after the secret's entry is removed from the configuration.
-    Names that follow from the name of the secret or of its files are left out.
+    The label goes on the secret's newest version. It lets the bridge find those Docker secrets
+    after the secret is removed from the configuration. A name such as `db_v3` for the secret `db`
+    is left out, because the bridge can derive it from the name of the secret or of its files.
     """
     if not (versions and hand_made):
         return

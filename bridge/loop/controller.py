@@ -88,7 +88,7 @@ class UnknownSecret(BridgeError):
 
 
 class Loop:
-    """Runs the bridge with one configuration.
+    """Runs the bridge's cycles with one configuration; a reload creates a new loop.
 
     Args:
         clock: Supplies the time, and detects when the wall clock was set.
@@ -97,9 +97,9 @@ class Loop:
         swarm: A connection to use instead of a new one.
         pulse: The heartbeat that health checks read.
         publish: Called with the report of each cycle of ``run``; must neither block nor raise.
-        unwritten: Evidence that the previous loop left unwritten.
+        unwritten: Evidence for auditors that the previous loop could not write yet.
         knowledge: The previous loop's latest read of the swarm.
-        rechecks: The logins that the previous loop kept for ``precheck``.
+        rechecks: Repeats the test logins of ``precheck``; taken over from the previous loop.
 
     Attributes:
         is_stopped: Whether ``stop`` was called, as opposed to ``interrupt``.
@@ -160,7 +160,7 @@ class Loop:
         return self._wiring.lead.leader
 
     def close(self) -> None:
-        """Release the leader's lease, and close the connections to both servers."""
+        """Release the leader's lease, and close the connections to Vault and Docker."""
         self._wiring.close()
 
     def stop(self) -> None:
@@ -169,7 +169,10 @@ class Loop:
         self.interrupt()
 
     def interrupt(self) -> None:
-        """Leave the loop after the current action, as for a reload; safe in a signal handler."""
+        """End the loop after the current action, so that the configuration can be reloaded.
+
+        Unlike ``stop``, this does not set ``is_stopped``. Safe in a signal handler.
+        """
         self._cancellation.cancel()
         self._wakeup.wake()
 
@@ -243,7 +246,7 @@ class Loop:
 
         Args:
             step: The latest cycle; None if another bridge leads.
-            end: The deadline of the whole run, on the boot clock.
+            end: The time at which `sync` must return, in seconds since the machine booted.
         """
         lease_pause = self._wiring.lease.seconds_until_due
         if step is None:
@@ -354,9 +357,11 @@ class Loop:
         """Run cycles until nothing is left to do.
 
         Args:
-            names: The secrets to wait for; empty for all. A leader also finishes its rollouts.
+            names: The secrets to wait for; empty for all. If this bridge leads, it also finishes
+                the rollouts of other secrets that are under way.
             reviewed: A reviewed plan; changes outside it are not made.
-            apply_fields: Request that the leader applies changed file fields at once.
+            apply_fields: Ask the leader to apply a changed target, uid, gid or mode to services at
+                once.
             timeout: Seconds after which to return, even if work remains.
             progress: Called with the report of each cycle.
 
@@ -407,9 +412,10 @@ class Loop:
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
     def _wait_for_unread_vault_paths(self, step: CycleResult, deadline: float | None) -> None:
-        """If the plan has no work, wait until every Vault path was read once, and run no cycles.
+        """Wait until every Vault path was read once, unless the latest plan has work to do.
 
-        The wait ends when a cycle is due for another reason, such as a renewal or the deadline.
+        No cycle runs meanwhile. The wait ends early when a cycle is due for another reason, such as
+        a renewal or the deadline.
         """
         if not (step.plan.chains or step.plan.rolling):
             idle = replace(step, plan=replace(step.plan, holds=()))
@@ -459,10 +465,11 @@ class Loop:
     def _request_file_field_changes(
         self, step: CycleResult, selected_names: Collection[str]
     ) -> bool:
-        """Store a request that the leader gives services their changed file fields at once.
+        """Ask the leader to apply a changed target, uid, gid or mode to services at once.
 
-        Return whether there were any to request. Raises ``LeaderConfigurationDiffers`` if the
-        leader has another configuration, because it would see no change and drop the request.
+        The request is stored in the state config. Return whether there was any change to request.
+        Raises ``LeaderConfigurationDiffers`` if the leader has another configuration, because it
+        would see no change and drop the request.
         """
         names = {n.secret for n in step.plan.notices if n.reason == Reason.FIELDS_CHANGED}
         if selected_names:
@@ -513,8 +520,8 @@ class Loop:
     def _pause(self, seconds: float) -> None:
         """Wait for ``seconds``, or until an event or a signal arrives.
 
-        Events that have arrived by then start no further cycle, since the next one observes every
-        change that they announced.
+        All pending wakeups are then discarded. The cycle that follows sees every change that those
+        events announced, so they need no cycles of their own.
         """
         began = self._clock.boot()
         if seconds > 0 and self._wakeup.wait(seconds) and not self._cancellation.is_stop_requested:

@@ -76,12 +76,13 @@ class LastSwarmRead:
 
 
 class OutageLeaseRenewer:
-    """Renews the leases that the last read of the swarm showed, during one outage of the swarm.
+    """Renews the credentials' leases in Vault during one outage of the swarm.
 
-    Not thread-safe.
+    The last read of the swarm before the outage says which leases to renew. Not thread-safe.
 
     Args:
-        writes: Runs the renewals, so that a slow database delays no other lease (I8).
+        writes: Runs the renewals in the background, so that a slow database does not delay the
+            leases of other databases (I8).
     """
 
     def __init__(
@@ -224,7 +225,8 @@ class SwarmOutageMonitor:
     def must_standby_read_swarm(self) -> bool:
         """Whether a standby must read the swarm, to know which leases to renew in an outage.
 
-        That is so if there are leased credentials, or may be.
+        That is so if leased credentials are configured or still exist, and before the first read of
+        the swarm.
         """
         last_read = self._last_swarm_read.last_read
         if last_read is None or self._is_any_secret_leased():
@@ -250,11 +252,11 @@ class SwarmOutageMonitor:
         self._last_swarm_read.last_read = replace(last_read, swarm=swarm)
 
     def record_success(self) -> None:
-        """Record that the swarm has answered a cycle."""
+        """Record that a cycle has reached the swarm, which ends an outage."""
         self._failed_at = None
 
     def record_failure(self) -> None:
-        """Record that a cycle has failed."""
+        """Record that a cycle has failed, which counts as the start of an outage of the swarm."""
         if self._failed_at is None:
             self._failed_at = self._silent_since() or self._clock.boot()
 
@@ -308,7 +310,7 @@ class SwarmOutageMonitor:
         return None
 
     def _log_outage(self) -> None:
-        """Log an outage once."""
+        """Log a warning about the present outage of the swarm, unless it was logged already."""
         outage = self.outage()
         if outage and not self._is_logged:
             self._log.warning(Event.KEEPING_LEASES, message=describe_outage(outage))

@@ -84,7 +84,7 @@ class PlannedCycle:
 
 
 class CyclePlanner:
-    """Makes each cycle's plan, and reads the servers again before the plan's writes."""
+    """Makes each cycle's plan, and checks it against fresh reads before anything is written."""
 
     def __init__(self, configured: Desired, observer: Observer, clock: Clock) -> None:
         self._configured = configured
@@ -95,7 +95,7 @@ class CyclePlanner:
         self._read_for_writes_at = -inf
 
     def clear_cache(self) -> None:
-        """Reuse no earlier result in the next decision."""
+        """Discard the cached results, so that the next plan is decided from scratch."""
         self._planner.clear_cache()
         self._reuse_until = None
 
@@ -131,7 +131,7 @@ class CyclePlanner:
         return self._decide_with_new_swarm_view(self._observer.swarm.read_all(), cycle, memory)
 
     def reread_inputs_before_writes(self, cycle: PlannedCycle, memory: Memory) -> PlannedCycle:
-        """Read again the objects and paths that the due writes depend on; return the updated plan.
+        """Read again everything that the plan's writes depend on; return the updated cycle.
 
         If a read shows a change, the cycle is decided again. That repeats until every due write is
         based on a fresh read.
@@ -163,11 +163,12 @@ class CyclePlanner:
     ) -> World:
         """Read again the Vault paths that the due writes depend on; return the updated world.
 
-        Paths in ``read_paths`` are skipped unless a new request concerns them. The paths that are
-        read are added to that set.
+        The latest poll may be minutes old. A version may have been destroyed since, and must then
+        reach no service (I15). Or another secret of the same service may have been rotated together
+        with it.
 
-        The latest poll may be minutes old. A version may be destroyed by now (I15), or another
-        secret of its service may have changed with it.
+        ``read_paths`` has the paths that this cycle has already read again, and is extended. Such a
+        path is skipped, unless an operator's new command concerns it.
         """
         due, world = cycle.plan_without_postponed_actions, cycle.world
         others = related_paths_to_read(

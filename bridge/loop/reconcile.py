@@ -78,7 +78,7 @@ class Reconciler:
     Args:
         clock: Supplies seconds since the epoch, and detects when the wall clock was set.
         log: A structlog logger.
-        unwritten: Evidence that the previous reconciler left unwritten.
+        unwritten: Evidence for auditors that the previous reconciler could not write yet.
         knowledge: The previous reconciler's latest read of the swarm.
 
     Attributes:
@@ -189,7 +189,7 @@ class Reconciler:
         return self._memory
 
     def stand_by(self) -> str:
-        """Stop polling Vault until the next cycle, because another bridge leads.
+        """Act as a standby: stop polling Vault until this bridge runs a cycle again.
 
         A standby keeps reading the swarm if there are leases. It may be the only bridge that
         survives a loss of quorum, and must then know which leases to renew.
@@ -258,10 +258,10 @@ class Reconciler:
         return self._planning.decide(resolved, world, self._memory)
 
     def _other_bridge_keeps_alias_values(self) -> bool:
-        """Return whether another bridge leads, and so keeps the credentials that aliases need.
+        """Return whether another bridge leads, and so has the values for new aliases in memory.
 
-        Vault returns such a credential only once, so only the leader has it, in memory. The result
-        is False if no secret with an alias has such credentials.
+        Vault returns some credentials only once, when it issues them, so only the leader has their
+        values. The result is False if no secret with an alias has such credentials.
         """
         are_needed = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
         if not are_needed or self._wiring.lead.leads:
@@ -270,7 +270,7 @@ class Reconciler:
         return holder is not None and holder.leads(self._clock())
 
     def forecast(self, world: World, plan: Plan) -> Forecast:
-        """Return all changes that follow from a plan, including those after the next cycle."""
+        """Return all changes that a plan leads to, including those that later cycles will make."""
         from bridge.decide.preview.forecast import forecast_changes  # noqa: PLC0415 - only for plans
 
         return forecast_changes(self._desired, world, plan, self._memory, self._clock())
@@ -374,11 +374,11 @@ class Reconciler:
         return CycleResult(world, plan, outcomes)
 
     def _copy_new_labels_at_once(self, outcomes: Iterable[Outcome]) -> None:
-        """Copy versions' labels at once if a credential was issued or a version set aside.
+        """Update the copies of labels at once if a credential was issued or a version set aside.
 
         The copies are labels on other Docker secrets, and each cycle updates them. But the next
-        cycle may come much later. If no service uses the version, a clean-up could remove its
-        Docker secret before then, and only a copy could restore the labels.
+        cycle may come much later. If no service uses the version, somebody who removes unused
+        Docker secrets could remove it before then. Only a copy could then restore its labels.
         """
         if any(map(_did_issue_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
@@ -418,9 +418,10 @@ class Reconciler:
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
 
     def _store_end_of_evidence_chain(self, labels: dict[str, str]) -> None:
-        """Store in the state config where the chain of audit records ends, even during a shutdown.
+        """Note the latest audit record in the state config, even during a shutdown.
 
-        Otherwise the next bridge would not know the last records.
+        Each audit record links to the record before it. Without this note, the next leader would
+        not know the last records.
         """
         with self._wiring.cancellation.grace():
             update_state_config_if_exists(self._wiring.swarm, self._desired.instance, labels, {})

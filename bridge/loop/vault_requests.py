@@ -149,8 +149,9 @@ class VaultRequestHandler:
     ) -> _LogUpdate:
         """Return the next state of the log of answered requests, and the labels to write with it.
 
-        One call answers the next request, starts a log for a new path, or records or clears a read
-        error. ``latest`` is Vault's latest answer for the path to which operators write requests.
+        Each call does one of these things: it answers the next request, starts a new log because
+        the request path has changed, or records or clears an error in reading that path. ``latest``
+        is the latest result of reading the path from Vault.
         """
         log, path = view.vault_requests, self._path
         if path is None or log.path != str(path):
@@ -167,7 +168,7 @@ class VaultRequestHandler:
             return log, LabelChanges()  # a later cycle reads it
 
     def _new_request_log(self, path: KvPath) -> RequestLog:
-        """Return a new log of answered requests, which skips those already in ``path``."""
+        """Return a new log of answered requests; requests already in ``path`` are skipped."""
         now = current_vault_time(self._vault)
         document = read_kv_version_metadata(self._vault, path)
         log = RequestLog(path=str(path), after=now)

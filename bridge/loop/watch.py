@@ -50,8 +50,8 @@ MAX_CONFIRM_TIMEOUT = 8.0
 class Observer:
     """Reads Vault and the swarm for the cycles of one bridge.
 
-    Looking up many leases is slow, so the leader's lease is renewed in between. The look-ups stop
-    if it is lost.
+    Looking up many credentials' leases in Vault is slow, so the bridge renews its leadership
+    between the look-ups. They stop if it is no longer the leader.
 
     Args:
         clock: Seconds since the epoch.
@@ -90,7 +90,7 @@ class Observer:
 
     @contextmanager
     def watching(self, ring: Callable[[], object]) -> Iterator[None]:
-        """Watch Vault and verify services in threads until the block exits.
+        """Poll Vault and run ``verify`` probes and test logins in threads, until the block exits.
 
         Args:
             ring: Wakes the loop.
@@ -107,7 +107,7 @@ class Observer:
         self._watcher.wait_for_all(seconds, self._stopping)
 
     def pause(self) -> None:
-        """Stop polling Vault and verifying services, because another bridge leads.
+        """Stop polling Vault and running ``verify`` probes, because another bridge leads.
 
         The next call of ``observe`` resumes the polling.
         """
@@ -216,10 +216,11 @@ class Observer:
     after_first_read = observe_once_all_paths_are_read  # released name
 
     def take_sources_with_new_commands(self, swarm: SwarmView) -> set[Source]:
-        """Return the Vault paths and roles of the secrets that got a command since the last call.
+        """Return the Vault paths and roles of the secrets for which an operator has run a command.
 
-        The caller reads them again, because an operator often runs a command just after a write to
-        Vault that no poll has seen yet.
+        Only commands that are new since the last call count. The caller reads these paths again,
+        because an operator often runs a command just after a write to Vault that no poll has seen
+        yet.
         """
         commands = {*swarm.wishes.items(), *swarm.approvals.items(), *swarm.resumed.items()}
         names = {name for name, _ in commands - self._commands}
@@ -236,7 +237,7 @@ class Observer:
     take_requested = take_sources_with_new_commands  # released name
 
     def read_again(self, world: World, sources: Collection[Source], *, delay: float = 0.0) -> World:
-        """Reread some paths; return the updated world, or the identical object if none changed.
+        """Read some Vault paths again; return the updated world, or ``world`` if none changed.
 
         The wait for answers is short, so that a Vault outage stops no rollout.
 
@@ -282,10 +283,11 @@ class Observer:
         return view.with_former_roles(roles), resolved
 
     def schedule_reads(self, plan: Plan, *, leads: bool) -> None:
-        """Schedule the reads and verifications that a plan needs.
+        """Schedule the Vault reads and the ``verify`` probes that a plan needs.
 
-        Secrets in ``plan.doubtful`` are read again soon, to confirm Vault's answer. The paths of
-        secrets in a rollout are read first. Services are verified only if this bridge leads.
+        If Vault's answer about a secret needs confirming (``plan.doubtful``), its path is read
+        again soon. The paths of secrets in a rollout are read first. The probes run only if this
+        bridge leads.
         """
         if plan.doubtful:
             # A path that was still unread is due anyway, and would be read twice.
@@ -305,7 +307,7 @@ class Observer:
     heed = schedule_reads  # released name
 
     def clear_cache(self) -> None:
-        """Drop all cached state, so that the next observation reads both servers in full."""
+        """Drop all cached state, so that the next observation reads Vault and the swarm in full."""
         self._watcher.forget_all()
         self.swarm.cache.invalidate_all()
         self._lookups.forget()

@@ -19,20 +19,22 @@ LEASE_RELEASE_TIMEOUT = 2.0
 
 
 class Wiring:
-    """The server connections and the leadership of one bridge.
+    """One bridge's connections to Vault and Docker, and its claim to be the leader.
 
-    Requests are abandoned after a stop request, or when leadership is lost. The leader's lease has
-    its own connection, because it is renewed while other requests wait for answers.
+    Calls to either server are abandoned when the bridge is told to stop, or loses its leadership.
+    The leader's lease has its own connection to Docker, because it is renewed while other calls
+    wait for answers.
 
     Args:
         ttl: Duration of the leader's lease, in seconds.
         vault: An existing session, which outlives this object.
         swarm: A connection to use instead of new ones.
-        rechecks: The logins that ``precheck`` repeats, which outlive this object.
+        rechecks: Repeats the test logins of ``precheck``, and outlives this object.
 
     Attributes:
         cancellation: Cancels all waits for a server.
-        cycle_cancellation: Cancels the waits of cycles, but not the lease's own requests.
+        cycle_cancellation: Cancels a cycle's waits for a server, but not the calls that renew the
+            leader's lease.
     """
 
     def __init__(
@@ -67,21 +69,22 @@ class Wiring:
         self.lead = Leadership(self.lease, lambda: self.cancellation.is_stop_requested)
 
     def silent_since(self) -> float | None:
-        """Return since when a call on either connection to Docker has gone unanswered; else None.
+        """Return since when Docker has left a call unanswered; None if it answers.
 
-        Safe in any thread.
+        Both of the bridge's connections to Docker count. Safe in any thread.
         """
         times = (self.swarm.silent_since, self._lease_connection.silent_since)
         return min((at for at in times if at is not None), default=None)
 
     def must_not_act(self) -> bool:
-        """Return whether a stop was requested, or another bridge may lead."""
+        """Return whether this bridge was told to stop, or may no longer be the leader."""
         return self.cancellation.is_stop_requested or not self.lead.renew_if_due()
 
     def close(self) -> None:
-        """Release the leader's lease, and close the connections to both servers.
+        """Release the leader's lease, and close the connections to Vault and Docker.
 
-        If a write may still take effect, the lease is left to expire instead.
+        If the bridge has abandoned a write that may still take effect, the lease is not released.
+        The next leader must then wait for it to expire.
         """
         if not self.cancellation.has_abandoned_write:
             with suppress(Cancelled), self.cancellation.grace(LEASE_RELEASE_TIMEOUT):

@@ -29,9 +29,9 @@ from bridge.model.text.times import timestamp
 
 @dataclass(frozen=True, order=True, slots=True)
 class ProofDeadline:
-    """The time at which a task has been up long enough to prove the new versions.
+    """The time at which a service will have proved its new versions, if its tasks stay up.
 
-    ``note`` is the message that is shown until then.
+    ``note`` is the message that the status shows until then.
     """
 
     at: float = 0.0
@@ -43,9 +43,10 @@ def bake_ends_at(
 ) -> float:
     """Return when a service's bake ends.
 
-    ``candidates`` has the ids of the versions that are being baked. If a deploy interrupted earlier
-    rollouts of them, the time that tasks ran on them then counts towards the bake. That time is
-    kept only for secrets with an alias.
+    ``candidates`` has the ids of the versions that are being baked. The bake normally lasts
+    ``rollout.bake``. It is shorter if the service has run on these versions before, in rollouts
+    that a deploy interrupted: that time is subtracted. The bridge keeps such times only for secrets
+    with an alias.
     """
     earlier = 0.0
     if context.memory.trials:
@@ -63,10 +64,10 @@ def proof_deadline_of(
     watch: TaskWatch,
     context: Context,
 ) -> ProofDeadline:
-    """Return when a service will have proved its candidates, if its tasks stay up.
+    """Return when a service will have proved its new versions, if its tasks stay up.
 
-    A task must live until its health check could have failed, and a worker must get through a run.
-    The later of those times counts.
+    ``candidates`` has the ids of those versions. A task must stay up until its health check could
+    have failed, and a worker must finish a run. If both apply, the later time counts.
     """
     versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
     unproven = frozenset(

@@ -5,8 +5,9 @@ that `api` mounts `db_v1` at the target `db`, and its only entry has `target: pa
 update then renames that file (case 2 below).
 
 A service may mount one Docker secret under several targets. All those references move to a new
-version together (I2), each keeping its own file (I3). The fields of a configured entry apply only
-to the reference with that target. The cases:
+version together, because a service has one version of a secret at a time (I2). Each keeps its
+target, owner and mode (I3). The fields of a configured entry apply only to the reference with that
+target. The cases:
 
 1. A reference has the entry's target: the fields apply to it. ``x``, ``/run/secrets/x`` and ``./x``
    are one target. Its spelling is kept, because the engine restarts tasks for any other, and
@@ -61,7 +62,7 @@ from bridge.model.versions.names import is_hand_made, name_of_file
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceFiles:
-    """The files of one secret in one service.
+    """The files that a service has of one secret, and how they differ from the configuration.
 
     Attributes:
         references: The spec's references to the secret, which move to a new version together.
@@ -69,9 +70,10 @@ class ServiceFiles:
         adds: The references to add.
         changes: A description of each difference from the configuration.
         hold: The reason why the service cannot have the files as configured.
-        shared: A notice that the engine will give files of one secret the same owner and mode,
-            although they differ; else empty.
-        becomes: For each existing target, which of the secret's ``files`` belongs there.
+        shared: A notice if the service mounts one Docker secret several times with different owners
+            or modes, which Docker does not honour; else empty.
+        becomes: For each existing target in the container, the key of the secret's ``files`` that
+            should be mounted there.
         drops: The targets to remove.
     """
 
@@ -86,9 +88,9 @@ class ServiceFiles:
 
     @property
     def needed_files(self) -> dict[str, str]:
-        """Which of the secret's ``files`` belongs at each target in the container, by target.
+        """For each target in the container, the key of the secret's ``files`` to mount there.
 
-        The file's name is empty for a secret without ``files``.
+        The key is empty for a secret without ``files``.
         """
         kept = (ref for ref in self.references if ref.target not in self.drops)
         needed = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
@@ -99,10 +101,11 @@ class ServiceFiles:
     def swap_to(
         self, name: str, to_id: str, to_name: str, files: Mapping[str, StoredFile] | None = None
     ) -> Swap:
-        """Return the change of the spec that moves these references to another version.
+        """Return the change of the service's spec that gives it another version of the secret.
 
         ``name`` is the secret's name; ``to_id`` and ``to_name`` identify the version. ``files`` has
-        its Docker secrets by file name, and must include every file that the service needs.
+        the version's Docker secrets by file name, and must include every file that the service
+        needs.
         """
         ids = (secret_id for ref in self.references for secret_id in (ref.secret_id, ref.docker_id))
         needed = (
@@ -158,11 +161,12 @@ def service_files_of(
         files: The target, uid, gid and mode of each file that is configured for this service; empty
             if the configuration does not list the service.
         own: Ids of this secret's versions.
-        unmapped: Ids of the versions of other secrets, which have left the configuration. This
-            secret may take over their targets.
+        unmapped: Ids of the versions of secrets that are no longer configured. If the service has
+            such a version under a target that is configured for this secret, this secret may
+            replace it.
         named: The keys of the secret's ``files``; a secret without ``files`` has one empty name.
-        former_names: Other names of hand-made Docker secrets that this secret replaces, each mapped
-            to the file that replaces it.
+        former_names: Further names of hand-made Docker secrets that this secret replaces. Each is
+            mapped to the key of the secret's ``files`` that replaces it.
     """
     references = service.references_to(own)
     if hold := _unknown_file_hold(service, name, files, named):
@@ -229,7 +233,7 @@ def _unknown_file_hold(
 def _file_fields_by_file(
     name: str, files: Iterable[FileFields], named: Collection[str]
 ) -> dict[str, tuple[FileFields, ...]]:
-    """Group a service's configured file fields by the secret's file that they apply to.
+    """Group a service's configured targets, owners and modes by the keys of the secret's ``files``.
 
     Fields without a ``file`` apply to every file in ``named``.
     """
@@ -279,7 +283,9 @@ def _with_conflict_checks(
 ) -> ServiceFiles:
     """Return ``files`` with a hold if its changes would make two of the service's files conflict.
 
-    The result also has a notice if Docker will give several files the same owner and mode.
+    Two files conflict if they have the same path, or if one lies inside the other. The result also
+    gets a notice if one Docker secret is mounted with different owners or modes, which Docker does
+    not honour.
     """
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
@@ -300,11 +306,12 @@ def _with_conflict_checks(
 def _match_file_fields_to_references(
     references: tuple[Reference, ...], files: tuple[FileFields, ...], name: str
 ) -> _ReferenceChanges:
-    """Match the configured file fields to a service's references, to edit those or add new ones.
+    """Return the secret references to edit or add, so that a service has the configured files.
 
-    Fields apply to the reference with the same target. If there is only one set of fields and one
-    reference, they apply to it whatever its target. ``name`` is the default target. The module's
-    docstring lists all cases.
+    Each item of ``files`` is a configured target, uid, gid and mode. It edits the reference that
+    has the same target, and otherwise adds a reference. If there is only one item and one
+    reference, the item edits that reference whatever its target. ``name`` is the default target.
+    The module's docstring lists all cases.
     """
     targets = {ref.target for ref in references}
     if len(files) == 1 and files[0].target is None and references:
@@ -345,7 +352,7 @@ def _service_file_hold(
 
 
 def _describe_changes(files: ServiceFiles) -> tuple[str, ...]:
-    """Describe each difference between the references and the configuration."""
+    """Describe each difference between a service's secret references and the configuration."""
     changes: dict[str, None] = {}
     references = files.references
     several = len(references) + len(files.adds) > 1
@@ -412,14 +419,17 @@ def _hand_made_secret_ids_to_replace(
     *,
     has_file: bool,
 ) -> frozenset[str] | Hold:
-    """Return the ids of a service's hand-made Docker secrets that the bridge's file replaces.
+    """Return the ids of the hand-made Docker secrets that a configured file replaces in a service.
 
-    A Docker secret with a bridge's labels is left alone whatever its name, unless its secret has
-    left this bridge's configuration. If the configuration gives no target, the result may be a
-    hold: several Docker secrets could be meant, or all with a fitting name belong to a bridge.
+    A Docker secret that any bridge has created is left alone, whatever its name. The exception is a
+    version of a secret that has left this bridge's configuration.
+
+    If the configuration gives no target, the result is a hold in two cases: several Docker secrets
+    could be meant, or all Docker secrets with a fitting name belong to a bridge.
 
     Args:
-        names: The file's own name, then its former ones.
+        names: The names that the hand-made secret may have: first the name of the configured file,
+            then its former names.
         files: The file fields that are configured for this file in the service.
         own: Ids of this secret's versions.
         unmapped: Ids of the versions of secrets that have left the configuration.
@@ -453,9 +463,12 @@ def _version_ids_of_renamed_secrets(
 ) -> frozenset[str]:
     """Return the ids of the versions that a service still has from before a secret was renamed.
 
-    ``unmapped`` has the versions of all secrets that have left the configuration. Such a version
-    counts if ``files`` names every target under which the service has it. This secret then replaces
-    it, since nothing else would rotate it.
+    Say that the secret `db` is renamed to `shop_db`, and the service has `db_v3` at the target
+    `password`. If ``files`` configures that target for `shop_db`, then `shop_db` replaces `db_v3`,
+    which nothing else would rotate. If the service has a version under several targets, ``files``
+    must name them all.
+
+    ``unmapped`` has the ids of the versions of all secrets that have left the configuration.
     """
     if not unmapped:
         return frozenset()

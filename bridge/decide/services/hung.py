@@ -32,8 +32,11 @@ def wake_updater_action(
 ) -> WakeUpdater | None:
     """Return the action that gets a hung or wrongly paused Swarm update going again; else None.
 
-    The action changes a label of the service. It is sent only once for each rollout and cause. A
-    cause is a set of dead nodes, or the task for which Swarm paused.
+    An update hangs if Swarm waits for a task on a node that is down. It is wrongly paused if Swarm
+    paused it for a task that did not fail. The action changes a label of the service, which makes
+    Swarm continue.
+
+    Within one rollout, the action is not repeated for the same dead nodes, or for the same task.
 
     Args:
         started_at: The time in the rollout's record, which identifies the rollout.
@@ -76,7 +79,10 @@ def _is_stalled(service: Service, observed: ServiceObservation) -> bool:
 
 
 def is_paused_without_failure(service: Service, observed: ServiceObservation) -> bool:
-    """Return whether the engine paused the update for a task that did not fail."""
+    """Return whether Swarm paused a service's update for a task that did not really fail.
+
+    Such a task was lost with its node, or is a worker's task that exited with 0.
+    """
     if service.update != UpdateState.PAUSED:
         return False
     return did_lost_node_stop_update(service, observed) or _did_worker_exit_stop_update(
@@ -85,7 +91,7 @@ def is_paused_without_failure(service: Service, observed: ServiceObservation) ->
 
 
 def _did_worker_exit_stop_update(service: Service, observed: ServiceObservation) -> bool:
-    """Return whether the task that Swarm's update message names is a worker that exited with 0.
+    """Return whether Swarm paused or rolled back an update because a worker exited with 0.
 
     The length of the run is ignored, since one short run is no evidence against a version.
     """

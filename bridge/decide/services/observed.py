@@ -30,17 +30,18 @@ from bridge.model.versions.documents import Unreadable
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceObservation:
-    """One cycle's facts about a service's tasks, and how far they have proved its new versions.
+    """What one cycle has observed of a service's tasks, and how far its bake and proof have got.
 
     Attributes:
         settled_at: The time from which the service does not count towards ``max_in_flight``.
-        baked_at: The end of both the bake and the proof. None before convergence, and after a
-            failed verification; infinite while the bridge waits for the probe's or Vault's answer.
-        lacks_only_proof: Whether the bake is over, and the proof is not.
+        baked_at: The time at which both the bake and the proof are over. It is None until the
+            service has converged, and after its ``verify`` probe has failed. It is infinite while
+            the bridge waits for an answer from that probe or from Vault.
+        lacks_only_proof: Whether the bake is over, but the proof is still running.
         awaits: The reason and message for waiting longer than ``rollout.bake``; else None.
-        refuted: The message of a failed verification; empty without one.
+        refuted: The message of a failed ``verify`` probe; else empty.
         crashing: The message of a crash loop; empty without one.
-        wake: The times at which any of this changes without an event.
+        wake: The times at which these values change although Docker sends no event.
     """
 
     tasks: tuple[Task, ...]
@@ -76,9 +77,9 @@ def observe_service(
     """Return the progress of a service's tasks, and when its bake and proof will be over.
 
     Args:
-        baseline_expires: Whether a rollback would return to an expiring credential. A failed
-            verification is then ignored: the rollback would lock the service out, and the probe
-            itself may be broken.
+        baseline_expires: Whether a rollback would return the service to a credential that is about
+            to expire. A failed ``verify`` probe is then ignored: after the rollback the service
+            could soon not log in, and the probe itself may be broken.
     """
     now = context.now
     candidates = candidate_version_ids(service, context.swarm, context.instance)
@@ -133,7 +134,7 @@ def _with_verification_result(
     *,
     baseline_expires: bool,
 ) -> ServiceObservation:
-    """Return the observation of a service that has baked, with the result of its verification."""
+    """Return ``observed``, updated with the result of the service's ``verify`` probe."""
     observed = replace(observed, verification=verification)
     result = context.world.verified.get(verification, VERIFICATION_PENDING)
     if result.passed is None:
@@ -151,7 +152,7 @@ def _due_verification(
 ) -> Verification | None:
     """Return the ``verify`` probe to run for a service's new versions; None if none is needed.
 
-    The probe's result counts only for these versions and tasks.
+    The probe's result counts only for the versions in ``candidates`` and the task ids in ``tasks``.
     """
     probe = probe_for(service.name, context.desired.verify)
     unverified = {
@@ -171,8 +172,8 @@ def _crash_loop_message_and_wake_times(
 ) -> tuple[str, tuple[float, ...]]:
     """Return the message for a service's crash loop, and the times at which the message changes.
 
-    Both are empty without a loop. A loop is only reported: it does not excuse failures on a later
-    version.
+    Both are empty if the service is not in a crash loop. They serve only the status: if the service
+    goes on to fail on a later version, this crash loop does not excuse that version.
     """
     history = context.swarm.history_of(service)
     loop = history.failure_loop_to_report(context.now)
@@ -198,7 +199,7 @@ def _crash_loop_message_and_wake_times(
 
 
 def _may_be_a_worker(service: Service, context: Context) -> bool:
-    """Return whether a service that exits with 0 may be a worker that lacks its ``kind``.
+    """Return whether a service whose tasks exit with 0 may be a worker that has no ``kind`` set.
 
     That is so if it has no new version that could explain the exits, and no task is known to have
     stayed up for long.
@@ -224,10 +225,11 @@ def _does_bridge_task_use_versions(
 def _is_bridge_task_waiting_for_vault(
     service: Service, versions: Collection[str], context: Context
 ) -> bool:
-    """Return whether the bridge's own task has one of these versions, and Vault has not answered.
+    """Return whether this bridge's own task has one of ``versions``, and cannot reach Vault.
 
-    A version may hold the bridge's own Vault login. Only an answer from Vault proves that it works;
-    a healthy container does not.
+    The result is False unless the bridge runs as a task of ``service``. Such a version may hold the
+    bridge's own Vault login. Only an answer from Vault proves that the login works; a healthy
+    container does not.
     """
     unreachable = (
         isinstance(document, Unreadable) and document.is_vault_unavailable

@@ -9,7 +9,11 @@ from bridge.model.swarm.service import Service
 
 
 def should_retry_as_repair(version: SecretVersion, service: Service, context: Context) -> bool:
-    """Return whether to retry a failed version on a service, since no task stays up without it."""
+    """Return whether to give a service a version again that has failed on it before.
+
+    That is so if the service's tasks keep failing without the version too, so that another try may
+    repair the service. The version must have a try left, or an operator must have run `retry`.
+    """
     if version.id in service.secret_ids or not _may_be_retried_as_repair(version, service):
         return False
     if service.runs_to_completion or not service.desired_tasks:

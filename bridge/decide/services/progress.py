@@ -48,17 +48,20 @@ and shows no error.
 
 @dataclass(frozen=True, slots=True)
 class TaskStarts:
-    """A set of tasks, with properties that say whether their processes were started.
+    """Some of a service's tasks, with properties that say whether their processes were started.
 
     Attributes:
-        tasks: Excludes tasks on nodes that are down, of which the engine shows a stale state.
+        tasks: The tasks, except those on nodes that are down, whose state in Swarm is outdated.
     """
 
     tasks: Sequence[Task]
 
     @property
     def failed_to_start(self) -> list[Task]:
-        """The tasks that a node could not start, since the last time that a task came up."""
+        """The tasks that a node could not start.
+
+        Failures that are older than the newest running task are left out.
+        """
         latest = max((task.seen for task in self.tasks if task.running), default=float("-inf"))
         unstarted = (task for task in self.tasks if outcome_of(task) == TaskOutcome.NOT_STARTED)
         return [task for task in unstarted if task.seen > latest]
@@ -67,9 +70,9 @@ class TaskStarts:
 
     @property
     def tasks_with_start_error(self) -> list[Task]:
-        """The tasks that failed to start or, if there are none, those that no node takes.
+        """The tasks that failed to start; if there are none, the tasks that fit on no node.
 
-        Swarm stops an update only for tasks that failed to start.
+        Swarm pauses or rolls back an update only for tasks that failed to start.
         """
         return self.failed_to_start or [task for task in self.tasks if task.unplaced]
 
@@ -89,7 +92,7 @@ class TaskStarts:
 
     @property
     def have_all_finished(self) -> bool:
-        """Whether all tasks have exited, the latest without an error, and no other will follow."""
+        """Whether no task is live, the latest exited with 0, and Swarm will not restart it."""
         latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
         return latest is not None and latest.exited_with_0 and latest.should_stop
 
@@ -98,18 +101,19 @@ class TaskStarts:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RolloutProgress:
-    """The tasks of a service, compared with the secrets that they should have.
+    """A comparison of a service's tasks with the Docker secrets that they should have.
 
     Attributes:
-        wanted: Ids of those secrets.
-        good: Ids of the tasks that run with all of them, or count as up between a worker's runs.
-        failed: Ids of the tasks that had all of them, and failed.
+        wanted: Ids of the Docker secrets that every task should have.
+        good: Ids of the running tasks that have all wanted secrets. A worker's task also counts
+            while it waits for its next run.
+        failed: Ids of the tasks that had all wanted secrets, and failed.
         lost: Ids of the tasks on nodes that are down.
         others: The number of live tasks that lack a wanted secret, including those shutting down.
-        stale: The number of the ``others`` that are not shutting down.
-        desired: The number of tasks that the orchestrator wants with the wanted secrets.
+        stale: The number of live tasks that lack a wanted secret, and are not shutting down.
+        desired: The number of tasks that should run with the wanted secrets.
         error: The latest error of a task with the wanted secrets; empty without one.
-        starts: Evidence of whether the tasks with the wanted secrets were started.
+        starts: The tasks that have the wanted secrets, to ask whether they were started.
         runs: The exits of a worker's tasks.
         reaches_no_node: Whether it is a global service, and Swarm skips all its nodes as paused.
     """
@@ -129,7 +133,7 @@ class RolloutProgress:
 
     @property
     def lacks_tasks(self) -> bool:
-        """Whether there are fewer good tasks than the orchestrator wants."""
+        """Whether fewer tasks are up with the wanted secrets than the service should have."""
         return len(self.good) < self.desired
 
     @property
@@ -169,7 +173,11 @@ class RolloutProgress:
 
 
 def candidate_version_ids(service: Service, swarm: SwarmView, instance: str) -> frozenset[str]:
-    """Return the ids of this bridge's versions in a spec that are not good, or are rolling out."""
+    """Return the ids of the versions in a service's spec that are still being rolled out.
+
+    Such a version is not yet good, or its rollout to this service is still open. Only the versions
+    of ``instance`` count.
+    """
     ours = (
         v for v in map(swarm.version_by_id.get, service.secret_ids) if v and v.instance == instance
     )
@@ -227,9 +235,11 @@ def _ids_of_tasks_up(tasks: Iterable[Task], runs: WorkerExits) -> frozenset[str]
 
 
 def _has_converged(service: Service, wanted: frozenset[str], missing: int, others: int) -> bool:
-    """Return whether exactly the wanted tasks run, and no update is unfinished.
+    """Return whether all of a service's tasks run with the ``wanted`` secrets, after its update.
 
-    The state ``completed`` is not required: a write that restarts no task leaves no state at all.
+    ``missing`` is the number of tasks that have yet to come up, and ``others`` is the number of old
+    tasks that have yet to stop. Swarm's update state need not be ``completed``: an update that
+    restarts no task leaves no state at all.
     """
     steady = not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
     return steady and not others and missing <= 0
@@ -238,7 +248,11 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
 def last_error(
     tasks: Iterable[Task], wanted: frozenset[str], service: Service | None = None
 ) -> str:
-    """Return the latest error of a task with the wanted secrets; empty without one."""
+    """Return the latest error of a task that has all ``wanted`` Docker secrets; else empty.
+
+    If no such task has an error, but one has exited with 0, the result is a message about that
+    exit.
+    """
     finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
     latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
     return (latest.error or clean_exit_message(service)) if latest else ""
@@ -247,8 +261,8 @@ def last_error(
 def clean_exit_message(service: Service | None) -> str:
     """Return the message for a task that exited with 0.
 
-    The message advises setting ``kind`` unless the service has a ``kind``, a health check or a
-    port.
+    The service may be a worker, so the message advises setting ``kind``. That advice is left out if
+    the service already has a ``kind``, a health check or a port.
     """
     return (
         _EXITED_WITH_0
@@ -258,10 +272,11 @@ def clean_exit_message(service: Service | None) -> str:
 
 
 def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return whether Swarm is starting a task with the service's secrets, as after a rollback.
+    """Return whether Swarm is starting a task for a service, and that task is likely to run.
 
-    The result is False if the latest finished task with those secrets exited or failed by itself,
-    since the new one may do so too.
+    An example is the new task after a rollback. Only tasks with the secrets in the service's spec
+    count. The result is False if the last such task exited or failed by itself, since the new task
+    may do so too.
     """
     return TaskHistory.of(service, tasks).is_task_starting_without_failure()
 
@@ -293,10 +308,11 @@ def advance_task_observations(
     *,
     settings: Rollout | None = None,
 ) -> TaskWatch:
-    """Add this cycle's observation of a service's tasks to the earlier ones, in ``before``.
+    """Return ``before``, the earlier observations of a service's tasks, with this cycle's added.
 
-    The earlier observations are discarded when the secrets or the task template change. Say that
-    somebody's faulty update is rolled back: its failed tasks are no evidence about the secrets.
+    The earlier observations are discarded when the service's secrets or its task template change.
+    For example, somebody deploys a faulty image and Swarm rolls it back. The tasks that failed on
+    that image must not count against the secrets.
     """
     lost = progress.lost | (before.lost if before else frozenset())
     fresh = TaskWatch(
@@ -356,8 +372,9 @@ def _up_since_by_task(
 ) -> dict[str, float]:
     """Return since when each running task counts as up, by task id.
 
-    When any task fails, the uptime of all tasks starts again from 0. Only the first observation has
-    to trust the swarm's timestamps; later ones limit them by the bridge's own clock.
+    When any task fails, the uptime of all tasks starts again from 0. At the first observation, the
+    start times come from Swarm's timestamps. A task that appears later is dated no earlier than the
+    previous observation, by the bridge's own clock.
     """
     tasks = progress.starts.tasks
     if before is None:
@@ -386,10 +403,12 @@ def _with_new_task_failures(
 ) -> TaskWatch:
     """Return ``watch``, with the task failures since the previous observation recorded in it.
 
-    A failure normally sets ``died``. If the proof takes longer than the bake, the first crash of a
-    task that has outlived the bake only sets ``crashed_at``: its database may have restarted.
-    Further crashes within ``RECOVERY_PERIOD`` are excused too, but no unhealthy task or exit with 0
-    is.
+    A failure normally sets ``watch.died``. There is one exception, for a service whose proof takes
+    longer than its bake. If one of its tasks crashes after staying up for the whole bake, its
+    database may just have restarted. The first such crash only sets ``watch.crashed_at``, and
+    further crashes within ``RECOVERY_PERIOD`` are excused too.
+
+    The exception does not cover a task that was unhealthy or exited with 0.
     """
     now = watch.looked
     has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)
@@ -420,18 +439,24 @@ def _is_task_of_former_release(task: Task, service: Service, progress: RolloutPr
 
 
 def _are_all_tasks_up(service: Service, progress: RolloutProgress) -> bool:
-    """Return whether exactly the wanted tasks run, whether or not the update is finished."""
+    """Return whether all tasks run with the wanted secrets, and no old task is left.
+
+    Swarm's update may still be unfinished.
+    """
     return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
 def _vanished_tasks_by_slot(
     progress: RolloutProgress, before: TaskWatch
 ) -> dict[tuple[int, str], int]:
-    """Count for each slot the started tasks that Swarm replaced and forgot between two reads.
+    """Count for each slot the tasks that Swarm has replaced and dropped from its list unnoticed.
 
-    That happens if Swarm keeps no task history. A task that vanishes without a successor was scaled
-    away, and is not counted. A task that Swarm stops on purpose is normally seen stopping first,
-    unless it stops between two reads.
+    If Swarm keeps no task history, a crashed task is simply missing at the next read, and a new
+    task has its slot. This adds such cases to the counts in ``before``. A missing task whose slot
+    stays empty was scaled away, and is not counted.
+
+    A task that Swarm stops on purpose is normally seen stopping, and is then not counted. It is
+    counted if it stops entirely between two reads.
     """
     listed = {task.id for task in progress.starts.tasks} | progress.lost
     filled = {task.slot_key for task in progress.starts.tasks if not task.should_stop}
@@ -445,10 +470,11 @@ def _vanished_tasks_by_slot(
 def _stuck_and_idle_seconds(
     progress: RolloutProgress, before: TaskWatch, gap: float
 ) -> tuple[float, float]:
-    """Return a rollout's two totals of waiting time, after ``gap`` more seconds have passed.
+    """Return two totals of seconds in which a rollout has made no progress.
 
-    The first, ``stuck``, counts the seconds in which no task could start. The second, ``idle``,
-    counts the other seconds in which no further task came up.
+    The first, ``stuck``, is the time in which Swarm could not start or place a task. The second,
+    ``idle``, is the remaining time in which no further task came up. Both continue the totals in
+    ``before``, which was observed ``gap`` seconds ago.
     """
     starts = progress.starts
     if starts.tasks_with_start_error and starts.starting:
@@ -469,7 +495,7 @@ MAX_STOP_CHECK_DELAY = 1.0
 
 
 def next_check_for_stopped_tasks_at(service: Service, watch: TaskWatch, now: float) -> float:
-    """Return when to check again whether old tasks have stopped: the engine sends no event.
+    """Return when to check again whether old tasks have stopped, for which Docker sends no event.
 
     Each delay is a quarter of the time that has passed since the engine finished the update.
     """
@@ -482,13 +508,15 @@ def stops_counting_as_in_flight_at(
 ) -> float:
     """Return when a converged service stops counting towards ``max_in_flight``.
 
-    That is once its present tasks have been up for the service's ``update_config.monitor``.
+    That is once the bridge has seen its present tasks stay up for the service's
+    ``update_config.monitor``.
 
-    Swarm also waits that long before it reports the update as ``completed``, but that report can
-    come too early. With ``failure_action: continue`` a task may be younger, and a newly elected
-    swarm leader reports it at once. So the report shortens the wait only if it came a whole
-    ``monitor`` after the youngest task. Even then, ``monitor`` must have passed since the bridge
-    first saw the update.
+    Swarm watches the tasks for that long too, and then reports the update as ``completed``. This
+    report shortens the bridge's wait if it came a whole ``monitor`` after the youngest task. Even
+    then, ``monitor`` must have passed since the bridge first saw the update.
+
+    An earlier report is ignored. It can come too early with ``failure_action: continue``, or from a
+    newly elected swarm leader, which reports ``completed`` at once.
     """
     written = [task.written for task in tasks if task.id in watch.good]
     watched_by_engine = 0.0
@@ -503,9 +531,10 @@ def stops_counting_as_in_flight_at(
 
 
 def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) -> float:
-    """Return the seconds until a rollout times out, unless a further task comes up.
+    """Return the seconds that are left until a service's rollout times out.
 
-    The limit is ``rollout.timeout`` plus the service's ``monitor`` and ``delay``.
+    The limit is ``rollout.timeout`` plus the service's ``monitor`` and ``delay``. The time starts
+    again whenever more new tasks are up than ever before.
     """
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
 

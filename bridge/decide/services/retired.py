@@ -27,16 +27,16 @@ _LABEL_PRECISION = 1.0
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RetiredVersionUse:
-    """A service's use of a retired version, caused by somebody else's update.
+    """A case in which a deploy or a manual update gave a service a retired version.
 
     The version's value may have been revoked already.
 
     Attributes:
         name: Name of the Docker secret.
-        started: The start of that update, or else the creation of the latest task with the version,
-            by the engine's clock.
+        started: When that update started, by the engine's clock. If the start is unknown, this is
+            when the latest task with the version was created.
         in_spec: Whether the spec still has the version.
-        rolled_back: Whether Swarm rolled that update back, and no other has followed.
+        rolled_back: Whether Swarm rolled that update back, and no other update has followed.
     """
 
     name: str
@@ -56,7 +56,10 @@ def is_rolled_back_by_swarm(service: Service) -> bool:
 def last_rollout_version_and_time(
     service: Service, target: SecretTarget
 ) -> tuple[SecretVersion | None, float]:
-    """Return the version that the bridge last moved a service to, and when; None and 0 if none."""
+    """Return the version of a secret that the bridge last gave a service, and when it did so.
+
+    The result is ``(None, 0)`` if the bridge has never given the service one of the versions.
+    """
     latest, started = None, 0.0
     for version in target.all_versions:
         sent_at = version.service_updated_at(service.id)
@@ -66,10 +69,10 @@ def last_rollout_version_and_time(
 
 
 def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
-    """Return the ids of the hand-made Docker secrets, by the secret name that their name suggests.
+    """Return the ids of the hand-made Docker secrets, by the secret that they may belong to.
 
-    A Docker secret may be listed under several names. Those that a bridge manages, or that serve as
-    an alias, are left out.
+    For example, `db_v3` is listed under both `db` and `db_v3`. Docker secrets that a bridge
+    manages, or that serve as an alias, are left out.
     """
     return group_by_key(
         (name, secret.id)
@@ -82,9 +85,10 @@ def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
 def latest_use_of_retired_version(
     service: Service, target: SecretTarget, swarm: SwarmView, hand_made: HandMadeIdsByName
 ) -> RetiredVersionUse | None:
-    """Return the latest case in which somebody gave a service a retired version.
+    """Return the latest case in which a deploy or manual update gave a service a retired version.
 
-    Only cases since the bridge last updated the service count. The result is None without one.
+    Only cases since the bridge last updated the service count. The result is None if there is no
+    such case.
     """
     uses = []
     for secret_id, since in _retirement_times(service, target, hand_made).items():
@@ -119,7 +123,7 @@ def _retirement_times(
 
 
 def is_retired(version: SecretVersion, target: SecretTarget) -> bool:
-    """Return whether no service should get a version again, since its value may be revoked."""
+    """Return whether a version's value may have been revoked, so that no service should get it."""
     return _retired_since(version, target) is not None
 
 

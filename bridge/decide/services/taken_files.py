@@ -12,7 +12,7 @@ from bridge.model.swarm.view import SwarmView
 def has_lost_a_file(
     service: Service, files: ServiceFiles, target: SecretTarget, swarm: SwarmView
 ) -> bool:
-    """Return whether a service lacks a configured file of a secret that it had before."""
+    """Return whether somebody has removed a configured secret file from a service."""
     if service.update in ROLLED_BACK:
         return False
     if files.references:
@@ -53,11 +53,11 @@ def _has_lost_one_of_several_files(
 
 
 def seems_redeployed_with_same_files(service: Service) -> bool:
-    """Return whether a service's latest update may be a deploy that kept all its Docker secrets.
+    """Return whether a service's latest update looks like a deploy that changed no Docker secret.
 
-    The bridge's own updates do not count. Each of them changes a secret reference, or the label
-    that restarts a hung update (I3). The answer is a guess, since a deploy looks the same as
-    ``docker service update --image``.
+    The answer is a guess, since a deploy looks the same as ``docker service update --image``. The
+    bridge's own updates are never taken for such a deploy. Each of them changes a secret reference,
+    or the label that restarts a hung update (I3).
     """
     if service.torn or service.update in ROLLED_BACK:
         return False

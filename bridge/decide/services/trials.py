@@ -85,10 +85,11 @@ def _with_elapsed_time_added(
 def time_on_aliased_version(
     service: Service, version: SecretVersion, context: Context
 ) -> TimeOnAliasedVersion:
-    """Return how long a service has run on a version, across rollouts that deploys interrupted.
+    """Return how long a service has run on a version of a secret that has an alias.
 
-    The times are 0 if a task has exited by itself on the version, unless that was a worker
-    finishing a run of normal length.
+    The times include earlier rollouts that a deploy interrupted. They are 0 if a task has exited by
+    itself on the version. A worker's exit after a run of normal length does not count as such an
+    exit.
     """
     trial = context.memory.trials.get((service.id, version.id))
     if trial is None or tasks_with_unexpected_exits(service, version, context):
@@ -107,7 +108,11 @@ def has_baked_between_deploys(service: Service, version: SecretVersion, context:
 
 
 def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: Context) -> bool:
-    """Return whether a bake is not enough, since a health check or a worker's run takes longer."""
+    """Return whether a service needs longer than the bake to prove a version.
+
+    That is so if its health check needs longer to fail, or if it is a worker that has yet to finish
+    a run on the version.
+    """
     if version.has_baked(service.id):
         return False
     if context.rollout.health_proof_outlasts_bake(service.unhealthy_after):
@@ -123,7 +128,11 @@ def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: C
 def can_be_proved_only_via_alias(
     service: Service, version: SecretVersion, context: Context
 ) -> bool:
-    """Return whether deploys keep replacing a version's tasks before one can prove it."""
+    """Return whether a service can prove a version only after the alias is switched to it.
+
+    Each deploy returns the service to the alias, which still has the former version. If deploys
+    come too often, no task stays on the new version for long enough to prove it.
+    """
     if do_deploys_keep_tasks_from_starting(service, version, context):
         return True
     if not _is_rollout_interrupted_repeatedly(service, version, context):
@@ -135,7 +144,7 @@ def can_be_proved_only_via_alias(
 def do_deploys_keep_tasks_from_starting(
     service: Service, version: SecretVersion, context: Context
 ) -> bool:
-    """Return whether deploys keep replacing a version's tasks while they are still starting."""
+    """Return whether frequent deploys replace a service's tasks on a version before they are up."""
     if version.do_deploys_keep_replacing_tasks(service.id):
         return True
     if not _is_rollout_interrupted_repeatedly(service, version, context) or version.has_baked(
@@ -163,10 +172,10 @@ def tasks_with_unexpected_exits(
 
 
 def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
-    """Return the tasks that exited by themselves on a version since the latest ``retry``.
+    """Return a service's tasks that exited by themselves on a version, since its latest `retry`.
 
-    Tasks that also had another quarantined version are left out: a suspect is judged only when it
-    is tried alone.
+    A task is left out if it also had a quarantined version of another secret. Either version may
+    have caused its exit, and a version is blamed only after it was tried alone.
     """
     exited = swarm.history_of(service).exits_on(version.id, parse_seconds(version.failed))
     return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]

@@ -17,9 +17,10 @@ from bridge.model.swarm.view import SwarmView
 def runs_assumed_to_be_worker_runs(
     service: Service, swarm: SwarmView, having: Collection[str] = ()
 ) -> list[RunWithExitCode0]:
-    """Return the exits with 0 that would be failures if the service turned out to be a server.
+    """Return the exits with 0 that count as normal only because a service may be a worker.
 
-    The service has no ``kind``, and the bridge only guesses that it is a worker.
+    The service has no ``kind`` in the configuration. If it is really a server, these exits are
+    failures.
 
     Args:
         having: Only tasks that had all of these version ids count.
@@ -44,7 +45,7 @@ def runs_assumed_to_be_worker_runs(
 
 
 def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
-    """Return whether a service has no ``kind``, and its next rollout may take it for a worker."""
+    """Return whether a service has no ``kind``, and its next rollout may treat it as a worker."""
     if service.configured_kind is not None or service.runs_to_completion:
         return False
     if service.presumed_kind:
@@ -59,8 +60,12 @@ def must_wait_until_version_is_confirmed(version: SecretVersion, swarm: SwarmVie
     """Return whether `vault-bridge wait` must keep waiting because a version is not confirmed.
 
     The version's label ``unconfirmed`` names the services of unknown kind that have yet to show
-    that they work on it. That label is ignored only if the version is proved, there is no older
-    version, and none of those services still uses the version.
+    that they work on it. While the version has that label, `wait` keeps waiting, unless all of the
+    following are true:
+
+    - The version is proved.
+    - The secret has no older version.
+    - No service that the label names still uses the version.
     """
     if version.unconfirmed is None:
         return False

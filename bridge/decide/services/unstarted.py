@@ -93,7 +93,10 @@ class StartObstacle:
 
     @property
     def no_node_fits(self) -> bool:
-        """Whether no task runs and no node accepts one, so that another version would not help."""
+        """Whether no node accepts the service's tasks, and none of its tasks is running.
+
+        Another version would not help then.
+        """
         return self.reason == Reason.CANNOT_BE_SCHEDULED and not self.up
 
     no_room = no_node_fits  # released name
@@ -105,7 +108,7 @@ def start_obstacle_of(
     """Return why no task of a rollout can start; None if a task has started, or still may.
 
     Args:
-        blocked: Whether the rollout was already found to be blocked.
+        blocked: Whether an earlier cycle has already found that the tasks cannot start.
         failure: The message of the rollout's failure; empty while it may still succeed.
     """
     starts = observed.progress.starts
@@ -167,14 +170,19 @@ def reason_for_task_start_error(error: str) -> Reason:
 def steps_for_blocked_rollout(
     service: Service, versions: Iterable[SecretVersion], message: str
 ) -> Steps:
-    """Return the advice for a service's blocked rollout; empty if the usual advice fits."""
+    """Return the advice for a rollout that has stopped for a cause other than the version.
+
+    Either Swarm rolled a worker back because it exited within ``monitor``, or ``message`` quotes an
+    error of Swarm's scheduler. In any other case the result is empty, and the standard advice
+    applies.
+    """
     if any(version.is_blocked_by_short_run(service.id) for version in versions):
         return STEPS_AFTER_SHORT_RUN
     return steps_for_error(service, message)
 
 
 def steps_for_error(service: Service, error: str) -> Steps:
-    """Return the advice for a message that quotes an error of Swarm's scheduler; else empty."""
+    """Return the advice for the error of Swarm's scheduler that ``error`` quotes; else empty."""
     for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
         if phrase in error:
             helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
@@ -195,7 +203,11 @@ def _steps_if_swarm_stopped_scheduling(service: Service) -> Steps:
 
 
 def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -> str:
-    """Return the task's error if Swarm rolled back for a task that never started; else empty."""
+    """Return the error of the task that could not start, if that made Swarm roll an update back.
+
+    The result is empty if there is no such task, or if a task with the same secrets did start and
+    then exited. ``wanted`` has the ids of the versions that were being rolled out.
+    """
     stopped = [
         task for task in tasks if not task.lost and (task.failed_to_start or task.exited_by_itself)
     ]

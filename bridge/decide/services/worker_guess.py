@@ -46,13 +46,13 @@ def guess_usual_run_seconds(
     runs: Sequence[RunWithExitCode0] | None,
     up_for: float,
 ) -> float:
-    """Guess whether a service is a worker: return its normal run length if so, and otherwise 0.
+    """Guess whether a service is a worker; return its normal run length in seconds, or 0 if not.
 
     Args:
-        usual: The measured seconds from a task's start to its exit with 0, which is the result if
-            the service seems to be a worker; 0 if no task has exited.
-        runs: The runs that this was measured from. None if it was stored at an earlier rollout, in
-            which case it is returned unchanged.
+        usual: The measured seconds from a task's start to its exit with 0; 0 if no task has exited.
+            This is the result if the service seems to be a worker.
+        runs: The runs from which ``usual`` was measured. None means that ``usual`` was stored at an
+            earlier rollout, and it is then returned unchanged.
         up_for: The seconds for which the service's oldest running task has been up.
     """
     service = history.service
@@ -77,10 +77,11 @@ def guess_usual_run_seconds(
 
 
 def _may_be_a_stopped_server(history: TaskHistory) -> bool:
-    """Return whether a service that looks like a timer may be a server that somebody stopped.
+    """Return whether a service that looks like a periodic worker may really be a server.
 
-    It looks like a timer if it has a long restart delay, and no health check or port. It may be a
-    server if tasks have exited with 0, but in each slot only once and after a long run.
+    It looks like a periodic worker, or timer, if it has a long restart delay, and no health check
+    or port. But say that its tasks have exited with 0 at most once in each slot, and only after a
+    long run. Somebody may then just have stopped a server.
     """
     service, runs_by_slot = history.service, history.runs_by_slot()
     has_exited = any(runs_by_slot)
@@ -92,7 +93,7 @@ def _may_be_a_stopped_server(history: TaskHistory) -> bool:
 def without_single_long_run(
     service: Service, runs: Sequence[RunWithExitCode0]
 ) -> Sequence[RunWithExitCode0]:
-    """Return one replica's runs, leaving out a long run if it is the only long one.
+    """Return one replica's runs; if exactly one of them is long, leave that run out.
 
     That run may be the uptime of a server that somebody stopped. A run is long if it lasted at
     least ``RECENT_FAILURE_SECONDS``, and at least the restart delay. Nothing is left out if the
@@ -109,7 +110,10 @@ def without_single_long_run(
 def runs_look_like_worker(
     service: Service, runs_by_slot: Sequence[Sequence[RunWithExitCode0]]
 ) -> bool:
-    """Return whether a service's spec and runs alone suggest a worker, without a rollout record."""
+    """Return whether a service looks like a worker, judging only by its spec and its exits with 0.
+
+    What earlier rollouts have recorded about the service is ignored.
+    """
     if service.looks_like_server or not any(runs_by_slot):
         return False
     if is_timer_like(service):
@@ -132,7 +136,11 @@ def has_long_restart_delay(service: Service) -> bool:
 def _has_outlasted_earlier_runs(
     service: Service, runs: Sequence[RunWithExitCode0], recorded: float, up_for: float
 ) -> bool:
-    """Return whether a service seems to be a server, since a task far outlasts earlier runs."""
+    """Return whether a running task has been up far longer than the service's earlier runs.
+
+    The service then seems to be a server. ``up_for`` is that task's uptime, and ``recorded`` is the
+    run length that the previous rollout stored, both in seconds.
+    """
     longest = max((run.seconds for run in runs), default=recorded)
     if up_for <= 2 * max(longest, IMMEDIATE_EXIT_SECONDS):
         return False
@@ -165,10 +173,11 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
 
 
 def _longest_and_repeated_run_seconds(history: TaskHistory) -> tuple[float, float]:
-    """Return the seconds of the longest run, and the greatest length that a slot reached twice.
+    """Return the seconds of a service's longest run, and of the second longest run within a slot.
 
-    If a slot's runs took 900, 20 and 15 s, the result is ``(900, 20)``. The longest run alone says
-    little, since it may be a server's uptime until its first failure.
+    If a slot's runs took 900, 20 and 15 s, the result is ``(900, 20)``. With several slots, each
+    figure is the highest of any slot. The longest run alone says little, since it may be a server's
+    uptime until its first failure.
     """
     longest = repeated = 0.0
     for runs in filter(None, history.runs_by_slot()):

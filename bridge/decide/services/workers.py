@@ -64,18 +64,21 @@ _RUNS_TO_OVERRIDE_RECORD = 3
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class WorkerExits:
-    """The exits with 0 of a worker's tasks, and which of them ended a run of normal length.
+    """A worker's exits with 0, sorted by whether they came after a run of normal length.
 
-    Such an exit is called *regular*. An exit that comes much sooner may be a failure.
+    An exit after a run of normal length is called *regular*. An exit that comes much sooner may be
+    a failure.
 
     Attributes:
         usual: The normal length of a run, in seconds; 0 if unknown, or the service is no worker.
-        regular: Ids of the tasks that exited regularly, with no other kind of exit in their slot
-            since.
-        resting: Ids of the tasks that count as up while their slot waits for its next run. That is
-            the task that exited, or its waiting successor if that has other secrets.
-        early: Whether a slot has exited too soon twice on the present spec, and none regularly.
-        until: When the first of the resting tasks stops counting as up; None without one.
+        regular: Ids of the tasks that exited regularly. A task is left out if a later task in its
+            slot has failed or exited too soon.
+        resting: Ids of the tasks that count as up although the worker is between two runs. For each
+            slot, that is the task that has just exited. If the task that waits to replace it has
+            other secrets, the waiting task counts instead.
+        early: Whether tasks keep exiting too soon on the present spec: twice in one slot, while no
+            slot has had a regular exit.
+        until: The earliest time at which a task in ``resting`` stops counting as up; else None.
         exited: Ids of all tasks of a worker that exited with 0, after however short a run.
     """
 
@@ -172,7 +175,7 @@ def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
 def run_seconds_needed_for_proof(
     service: Service, version_ids: frozenset[str], runs: WorkerExits, context: Context
 ) -> float:
-    """Return the seconds that a worker's present run must last to prove some versions.
+    """Return the seconds that a worker's present run must last to prove ``version_ids``.
 
     A run may fail at its very end, as an upload does. So a run proves the versions only by exiting
     with 0 after a normal length, or by lasting far longer than any run before.
@@ -202,7 +205,10 @@ def run_seconds_needed_for_proof(
 
 
 def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
-    """Return the seconds after which a worker's run proves a version, although it has not ended."""
+    """Return the seconds after which a worker's run proves a version, although it has not ended.
+
+    ``longest`` is the worker's longest known run, and ``timeout`` is ``rollout.timeout``.
+    """
     if not has_long_restart_delay(service) and longest > timeout:
         return 0.0  # a worker that is nearly always up is treated as a server
     if service.presumed_kind and service.restart_delay < RECENT_FAILURE_SECONDS:
@@ -226,8 +232,9 @@ def _run_seconds_to_outlast(service: Service, record: RollRecord | None, swarm: 
 def min_seconds_of_normal_run(usual: float) -> float:
     """Return the fewest seconds that a worker must run for its exit with 0 to count as normal.
 
-    ``usual`` is the normal length of its runs. The result is 0 if that is itself too short to tell
-    from an immediate exit.
+    ``usual`` is the normal length of the worker's runs, in seconds. If even normal runs are too
+    short to tell from an immediate exit, the result is 0, so that every exit with 0 counts as
+    normal.
     """
     if usual <= IMMEDIATE_EXIT_SECONDS:
         return 0.0
@@ -246,8 +253,8 @@ def _ids_of_tasks_that_exited_normally(
 ) -> list[str]:
     """Return the ids of a slot's tasks that finished a run of normal length, newest first.
 
-    Only those since the slot's last failure or too short run count. ``usual`` is the normal length
-    in seconds.
+    The list ends at the slot's latest task that failed or exited too soon. ``usual`` is the normal
+    length of a run, in seconds.
     """
     long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
     regular = []
@@ -280,11 +287,15 @@ def _runs_on_current_spec(
 def _must_see_task_run_to_trust_its_exit(
     service: Service, record: RollRecord | None, swarm: SwarmView
 ) -> bool:
-    """Return whether a worker counts as up between runs only if the bridge saw its last task run.
+    """Return whether a worker's exit with 0 is trusted only if the bridge saw that task running.
 
-    Exit code 0 is not enough, since a task that the engine stops for never becoming healthy has it
-    too. Timers and workers with very short runs are exempt, since the bridge easily misses their
-    runs.
+    A worker counts as up between two runs if its last task exited with 0. But a task also exits
+    with 0 if Docker stops it for never becoming healthy. During a rollout, the bridge must
+    therefore have seen the task in the state ``running``.
+
+    Timers (see ``is_timer_like``) and workers with very short runs are exempt, since the bridge
+    easily misses their runs. So is a service with ``kind: worker`` that has neither a health check
+    nor a port.
     """
     if is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
         return False
@@ -302,10 +313,10 @@ def _must_see_task_run_to_trust_its_exit(
 def _task_counted_as_up_between_runs(
     service: Service, slot: Slot, regular: Collection[str], now: float
 ) -> dict[str, float]:
-    """Return the task that counts as up while a slot waits for a worker's next run.
+    """Return which task of a worker's slot counts as up between two runs, and until when.
 
-    The result maps that task's id to the time until which it counts. It is empty if a task runs, or
-    if none counts as up.
+    The result is ``{task id: time}``. It is empty if a task of the slot is running, or if no task
+    counts as up.
     """
     tasks = [task for task in slot.tasks if not task.lost]
     if not tasks or any(task.running for task in tasks):
@@ -341,7 +352,8 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
 
     Args:
         measure: Whether the present tasks behave normally, so that their runs can be measured. If
-            not, or if none has exited yet, the length stored at the previous rollout is kept.
+            this is False, or if no task has exited yet, the length that the previous rollout stored
+            is kept.
     """
     swarm = context.swarm
     if service.runs_to_completion or service.configured_kind == ServiceKind.SERVER:
@@ -369,11 +381,14 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
 
 
 def uptime_to_store(service: Service, context: Context) -> int | None:
-    """Return the uptime to store in a label when a server's tasks begin to exit with 0.
+    """Return the uptime in seconds to record in a label when a server's tasks begin to exit with 0.
 
-    The label shows later that the service is a server. That evidence is needed in an outage:
-    Swarm's history soon has only tasks that were stopped as unhealthy, which look like a worker's
-    runs. The result is None unless the uptime is long, and more than twice the stored one.
+    Say that a server's database is down, so that Docker keeps stopping its tasks as unhealthy. They
+    exit with 0, and soon Swarm's task history looks like that of a worker. The recorded uptime then
+    still shows that the service is a server.
+
+    The result is None if there is nothing new to record. The uptime must exceed
+    ``RECENT_FAILURE_SECONDS``, and twice the uptime that is already stored.
     """
     if (
         service.configured_kind is not None
@@ -394,10 +409,11 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
 def _measured_run_seconds(
     service: Service, runs: Sequence[RunWithExitCode0], recorded: float
 ) -> float:
-    """Return the normal length of a worker's run, in seconds: that of the shortest of ``runs``.
+    """Return the normal length of a worker's run in seconds, which is the shortest of ``runs``.
 
-    ``recorded`` is the length that was stored at the previous rollout, and is used if there are no
-    runs. For a timer, and while there are few runs, the shorter of the two lengths is used.
+    ``recorded`` is the length that the previous rollout stored. It is the result if ``runs`` is
+    empty. It is also an upper limit while there are few runs, and for a timer (see
+    ``is_timer_like``).
     """
     usual = _shortest_run_seconds(runs) if runs else recorded
     if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or is_timer_like(service)):
@@ -407,10 +423,13 @@ def _measured_run_seconds(
 
 
 def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[RunWithExitCode0]:
-    """Return the runs that a faulty version cannot have caused.
+    """Return a service's exits with 0, except those that a faulty version may have caused.
 
-    Runs on a version that is quarantined or being rolled out are left out. So are immediate exits,
-    except a timer's, and all runs of a service with a health check or a port.
+    These are left out:
+
+    - Runs on a version that is quarantined or being rolled out.
+    - Immediate exits, unless the service has a long restart delay.
+    - All runs of a service that has a health check or a port.
     """
     service = history.service
     if service.looks_like_server:
@@ -437,7 +456,10 @@ def _longest_uptime(history: TaskHistory, now: float) -> float:
 
 
 def _shortest_run_seconds(runs: Sequence[RunWithExitCode0]) -> float:
-    """Return the whole seconds of the shortest run; at least 1, since 0 stands for a server."""
+    """Return the length of the shortest run, rounded to whole seconds.
+
+    The result is at least 1, because a run length of 0 means that a service is a server.
+    """
     if all(run.uncertainty for run in runs):
         shortest = min(run.seconds for run in runs)
     else:

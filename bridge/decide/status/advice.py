@@ -37,14 +37,16 @@ def advice_steps_for(
     gates: Iterable[Reason] = (),
     service: str = "",
 ) -> Steps:
-    """Return the steps with which an operator fixes a secret's problem, then lifts its holds.
+    """Return the steps that an operator should take to fix a secret's problem.
 
-    The result is empty if no step helps against the cause.
+    The steps against the cause come first. Then come the steps that remove whatever would hold up
+    the corrected version, such as a pause. The result is empty if no step helps against the cause.
 
     Args:
         cause: The reason to advise on; by default the condition's root cause.
-        gates: The reasons of the holds that the next version will meet. A pause is always added.
-        service: The service to advise on; by default all that the cause applies to.
+        gates: The reasons for which the next version will be held, such as a missing approval. If
+            the secret is paused, the pause is added to them.
+        service: The service to advise on; by default, every service that the cause applies to.
     """
     cause = cause or condition.root_reason
     steps = _helpful_advice_for_cause(condition, cause, service)
@@ -61,8 +63,8 @@ def advice_steps_for(
 def join_steps(parts: Iterable[Steps]) -> Steps:
     """Concatenate the advice for several problems, leaving out repeated lists of steps.
 
-    The first step of each list is marked with ``then``. It thus reads as a further thing to do, and
-    not as an alternative to the step before it.
+    The first step of each list gets the flag ``then``. Reports show such a step as a further thing
+    to do, and not as an alternative to the step before it.
     """
     steps: list[Step] = []
     for first, *rest in filter(None, dict.fromkeys(parts)):
@@ -71,7 +73,7 @@ def join_steps(parts: Iterable[Steps]) -> Steps:
 
 
 def advice_for_unchecked_credential(condition: Condition) -> Steps:
-    """Return the advice for a credential in use that ``precheck``, the test login, is not checking.
+    """Return the advice for a secret whose credential gets no test login despite ``precheck``.
 
     The result is empty if the credential is checked, or if no step helps.
     """
@@ -115,8 +117,8 @@ def _advice_for_failed_revocation(credential: UnrevokedCredential) -> Steps:
 def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) -> Iterator[Step]:
     """Yield the advised steps that can help this secret, and drop the others.
 
-    A step marked with ``then`` begins a group of alternatives. If it is dropped, the next step that
-    is kept gets the mark.
+    The flag ``then`` marks the first of a group of alternative steps. If a step with that flag is
+    dropped, the next step that is kept gets the flag.
     """
     follows = False
     for step in steps:

@@ -46,11 +46,13 @@ class AdviceFacts:
     """The facts about a secret that decide which advice an operator gets for it.
 
     Attributes:
-        pause: Empty if all secrets are paused, else the secret's name if it is paused, else None.
-        held_by: The reasons of the holds on the updates of its failing services.
+        pause: The pause that applies: ``""`` if all secrets are paused, the secret's name if only
+            this secret is paused, and None if there is no pause.
+        held_by: The reasons for which the updates of the secret's failing services are held.
         futile_commands: The commands that would be refused, or would change nothing.
-        existing_settings: The settings that it has already. ``Condition``, which gets a copy of
-            all these fields, calls this one ``configured``.
+        existing_settings: The settings that the secret has already, so that no advice suggests
+            them. ``Condition`` gets a copy of all these fields, and calls this field
+            ``configured``.
     """
 
     pause: str | None = None
@@ -90,10 +92,10 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
 def advice_attached_by_rules(
     row: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
-    """Return the advice that rules have attached to a secret's holds, notices and services.
+    """Return the special advice that a secret's holds, notices and services carry.
 
-    Each reason has standard advice for the operator. Where a rule has attached its own, that is
-    shown instead.
+    Each ``Reason`` has standard advice for the operator. The code that creates a hold or a finding
+    may attach steps that fit the case better, and these are then shown instead.
     """
     cases = []
     if row.alarm and row.alarm.cause == Reason.UNMAPPED:
@@ -115,7 +117,7 @@ def advice_attached_by_rules(
 
 
 def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
-    """Yield the advice on how to lift each hold that keeps an unhealthy service from its update.
+    """Yield advice on how to remove each hold that keeps an unhealthy service from being updated.
 
     Each item is ``((the hold's reason, service name), steps)``.
     """
@@ -138,10 +140,10 @@ def why_new_content_is_refused(secret: str, holds: Iterable[Hold]) -> Reason | N
 
 
 def with_refused_content_as_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
-    """Set the cause of a ``Degraded`` condition if ``holds`` show that a new value was refused.
+    """Return a ``Degraded`` condition with its cause set, if the secret's new value was refused.
 
-    A condition that has a cause already is returned unchanged. Commands use this for holds that
-    they have found in addition to the plan's.
+    ``holds`` shows whether the value was refused. A condition that has a cause already is returned
+    unchanged. Commands call this when they have found holds that are not in the plan.
     """
     if condition.state != State.DEGRADED or condition.cause:
         return condition

@@ -28,7 +28,7 @@ from bridge.model.vault.view import NOT_QUERIED
 
 
 def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
-    """Return the reason that lies behind the one in a secret's status; None if there is no other.
+    """Return the underlying cause of a secret's status; None if its reason is the whole cause.
 
     For example, the status shows that a credential will soon expire, and the root cause is the
     pause that holds its replacement.
@@ -45,7 +45,10 @@ def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) ->
 def _possible_root_causes(
     row: StatusRow, findings: SecretFindings, context: Context
 ) -> Iterator[Reason | None]:
-    """Yield the possible causes, the most urgent first; a check that finds none may yield None."""
+    """Yield the possible causes of a secret's status, the most urgent first.
+
+    Some items are None, which the caller skips.
+    """
     shown = findings.shown
     if row.target and shown.state in (State.HELD, State.DEGRADED):
         yield _why_services_lack_working_value(row, findings, context)
@@ -60,7 +63,7 @@ def _possible_root_causes(
 
 
 def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
-    """Return a status message with the problems added that may have caused it.
+    """Return a secret's status message, extended by the problems that may have caused the status.
 
     These are stale deploys, credentials that no longer work, and a Docker secret that has the
     alias's name but is not managed by the bridge.
@@ -90,11 +93,11 @@ def _dead_credential_messages(row: StatusRow) -> Iterator[str]:
 
 
 def _unmanaged_alias_notice(row: StatusRow, shown: StatusFinding) -> Hold | None:
-    """Return the notice that a secret's alias is a Docker secret which the bridge does not manage.
+    """Return the notice that a Docker secret has the alias's name, but is not the bridge's.
 
-    Deploys that name such an alias give services a value that the bridge does not have. The result
-    is None if there is no such notice, or if ``shown``, the finding in the status, is not about a
-    deploy.
+    A deploy that names this Docker secret gives services a value that the bridge does not know. The
+    notice is returned only if ``shown``, the finding in the secret's status, is about a deploy.
+    Otherwise, or if there is no such notice, the result is None.
     """
     if shown.reason.family != ReasonFamily.DEPLOY:
         return None
@@ -151,11 +154,11 @@ def _first_expiry_alarm(row: StatusRow) -> Hold | None:
 
 
 def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None:
-    """Return the cause to report for a failed revocation; None if there is none to report.
+    """Return the reason to report if the revocation of a secret's credential fails; else None.
 
-    ``shown`` is the finding in the secret's status. The cause is reported if that finding is the
-    failed revocation, or one that needs no operator. An intended hold, such as a pause, therefore
-    cannot hide the failure.
+    ``shown`` is the finding in the secret's status. If it is about another problem that needs an
+    operator, that problem comes first and the result is None. If it is about an intended hold, such
+    as a pause, the failed revocation is still reported.
     """
     if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NO_ALERT_REASONS:
         return None
@@ -190,7 +193,8 @@ def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | N
 def _hold_blocking_next_version(row: StatusRow, context: Context) -> Hold | None:
     """Return the hold that keeps a secret's next version from being mirrored or issued.
 
-    The result is None if there is no such hold, if it lifts by itself, or if Vault was not asked.
+    The result is None if there is no such hold, if the hold ends without an operator, or if Vault
+    was not asked.
     """
     target = row.target
     if target is None or target.hold is None or target.hold.waits:

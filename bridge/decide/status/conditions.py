@@ -121,9 +121,11 @@ def _hand_made_uses(
 
 
 def _needs_no_advice(row: StatusRow, reason: Reason, services: Iterable[ServiceCondition]) -> bool:
-    """Return whether a secret and its services are up to date, with no lease and nothing overdue.
+    """Return whether a secret is so healthy that an operator needs no advice about it.
 
-    This is true of most secrets, and saves computing their ``advice_facts`` in every cycle.
+    The secret and all its services must be up to date, and it must have no lease and be within
+    ``max_age``. This is true of most secrets, and saves computing their ``advice_facts`` in every
+    cycle.
     """
     reasons = {reason, *(service.reason for service in services)}
     return reasons == {Reason.UP_TO_DATE} and not (row.is_overdue or row.leases)
@@ -147,8 +149,8 @@ def _version_numbers(
 ) -> tuple[int, ...]:
     """Return the numbers of a secret's versions, the oldest first.
 
-    For a configured secret, ``versions`` must be ordered newest first. A secret that has left the
-    configuration has no ``target``. Its versions come in any order, so their numbers are sorted.
+    If the secret is configured, ``versions`` must be ordered newest first. If it has left the
+    configuration, ``target`` is None, and ``versions`` may come in any order.
     """
     numbers = [version.identity.version for version in reversed(versions)]
     return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
@@ -219,7 +221,10 @@ def _running_version_name(
 
 
 def _name_of_latest_rotation(target: SecretTarget, instance: str) -> str:
-    """Return the name that identifies the rotation to a secret's newest version, or else ``""``."""
+    """Return the name of the rotation to a secret's newest version, such as ``shop_db@7-k3qz``.
+
+    Logs and reports identify the rotation by this name. It is empty if there is no version.
+    """
     identity = _identity_of_newest_version(target)
     if identity is None:
         return ""

@@ -40,7 +40,8 @@ class SecretFindings:
         secret_findings: The findings about the secret as a whole.
         services: The secret's services, each with all its findings.
         has_failure: Whether a version or a service has failed, even if that is not shown.
-        refusal: The hold for a server's refusal of the leader's next action, if any.
+        refusal: The hold that says that Vault or Docker keeps refusing the leader's next write for
+            this secret; else None.
     """
 
     shown: StatusFinding
@@ -104,10 +105,10 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
 def _with_extra_findings(
     service: ServiceOfSecret, refusal: RefusedWrite | None, later: Sequence[StatusFinding]
 ) -> ServiceOfSecret:
-    """Return the service with the findings in ``later`` added to its own.
+    """Return a service with the findings in ``later`` added to those that it has.
 
-    If a server refuses the update that is due for this service, a finding for ``refusal`` is added
-    too.
+    ``refusal`` is a write that Vault or Docker keeps refusing. If it blocks this service's update,
+    a finding about it is added too.
     """
     added = list(later)
     if refusal and service.name in refusal.services:
@@ -124,9 +125,10 @@ def _with_extra_findings(
 
 
 def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
-    """Yield the highest finding of each service that is not ``Synced``, as a finding on the secret.
+    """Yield the top-ranked finding of each of a secret's services that is not ``Synced``.
 
-    Each gets a new rank, with which it competes for the secret's status.
+    Each is turned into a finding about the secret, with a new rank. The secret's status can then
+    show it, if no other finding ranks higher.
     """
     if row.target is None:
         return  # the services' findings would only repeat why no such secret is configured
@@ -198,7 +200,7 @@ def _holds_on_next_rollout(name: str, context: Context) -> Iterator[tuple[Rank, 
 
 
 def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> StatusFinding | None:
-    """Return the newest version's failure on a service that was removed since, if any."""
+    """Return a finding if the newest version failed on a service that has since been removed."""
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.rolled_back:
         return None

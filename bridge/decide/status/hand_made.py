@@ -84,8 +84,9 @@ def _hand_made_secrets_left_in_use(
 ) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
     """Yield the hand-made Docker secrets that services use and that no rollout will replace.
 
-    Each item is ``((secret name, service id), hand-made secret)``. Left out are Docker secrets that
-    are being adopted, and those for which a rollout already reports why it cannot replace them.
+    Each item is ``((secret name, service id), hand-made secret)``. A Docker secret is left out
+    while it is being adopted. It is also left out if the service's rollout is held and already
+    reports the problem.
     """
     for each in hand_made:
         if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
@@ -98,7 +99,10 @@ def _hand_made_secrets_left_in_use(
 def _is_handled_by_rollout(
     hand_made: HandMadeSecret, service: Service, instance: str, swarm: SwarmView
 ) -> bool:
-    """Return whether a rollout replaces a service's hand-made secret, or reports why it cannot."""
+    """Return whether the rollout to a service takes care of a hand-made Docker secret in it.
+
+    The rollout either replaces that Docker secret, or has a hold that says why it cannot.
+    """
     entry, secret_id = hand_made.entry, hand_made.docker_secret.id
     if entry is None:
         return False
@@ -123,9 +127,10 @@ def _is_handled_by_rollout(
 def _was_rotated_since_creation_of(
     docker_secret: DockerSecret, versions: Sequence[SecretVersion]
 ) -> bool:
-    """Return whether the secret was rotated after the hand-made Docker secret was created.
+    """Return whether a secret got a new value after the hand-made ``docker_secret`` was created.
 
-    If the bridge knows no former value to compare with, any later write to the Vault path counts.
+    ``versions`` are the secret's versions, newest first. If the bridge knows no former value to
+    compare with, any later write to the Vault path counts as a new value.
     """
     usable = [version for version in versions if not version.is_quarantined_for_all]
     if not usable:

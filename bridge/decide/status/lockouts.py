@@ -12,9 +12,12 @@ from bridge.model.stored.secret_version import SecretVersion
 def is_broken_until_updated(rollout: ServiceRollout, secret: str) -> bool:
     """Return whether a service is known not to work until it gets another version of a secret.
 
-    That is so if its spec is damaged or names a removed Docker secret, or if its credential is
-    invalid or presumed expired. Otherwise a bug in the service's release is the likelier cause of
-    its crashes.
+    That is so in these cases:
+
+    - Its spec is damaged, or names a Docker secret that was removed.
+    - Its credential no longer works, or is presumed to have expired.
+
+    If the service crashes in any other case, a bug in its image or settings is the likelier cause.
     """
     binding = rollout.bindings[secret]
     if binding.damage:

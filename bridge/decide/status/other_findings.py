@@ -75,8 +75,9 @@ def _ranked_warnings(
 
 
 def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold]:
-    """Return a hold for each secret in ``names`` whose name a path in a tree would get too.
+    """Return a hold for each secret in ``names`` whose name clashes with a path in a tree.
 
+    The bridge derives a secret name from each path of a tree, and that name may already be taken.
     The result is keyed by the secret's name.
     """
     secrets = set(names)

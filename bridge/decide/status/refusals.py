@@ -38,9 +38,10 @@ def refused_writes_to_store(
 
     Args:
         names: Names of the configured secrets.
-        chains: This cycle's actions. A stored refusal stays while its action is about to be
-            retried.
-        holds: This cycle's holds. A ``RevocationFailed`` hold with a cause is stored too.
+        chains: This cycle's actions. A refusal that is already stored is kept if these actions
+            concern its secret, since the write is then about to be retried.
+        holds: This cycle's holds. If a ``RevocationFailed`` hold names a cause, it is stored as a
+            refused write too.
     """
     chains = tuple(chains)
 
@@ -81,11 +82,11 @@ def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
 def _backoffs_not_reported_by_holds(
     memory: Memory, unrevoked: Iterable[Hold], chains: Iterable[Chain]
 ) -> dict[str, Backoff]:
-    """Return the backoffs of failed actions, without those of revocations that a hold reports.
+    """Return the backoffs of failed actions, except for revocations that are reported already.
 
     Args:
-        unrevoked: The holds that report failed revocations.
-        chains: This cycle's actions, among which those revocations are looked up.
+        unrevoked: The holds that already report failed revocations.
+        chains: This cycle's actions, which include the retries of those revocations.
     """
     version_ids = {hold.version_id for hold in unrevoked}
     backoffs = dict(memory.backoffs)
@@ -144,10 +145,10 @@ def hold_for_refused_write(name: str, refusal: RefusedWrite) -> Hold:
 
 
 def refused_write_blocking_next_version(name: str, swarm: SwarmView) -> RefusedWrite | None:
-    """Return the write for a secret that a server keeps refusing, as the leader has recorded it.
+    """Return the write for the secret ``name`` that Vault or Docker keeps refusing; else None.
 
-    The result is None if there is none. A failed revocation does not count, because it does not
-    delay the next version.
+    The leader records such writes in the state config. A failed revocation does not count, because
+    it does not delay the next version.
     """
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None

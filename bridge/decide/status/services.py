@@ -83,7 +83,7 @@ def _version_name(
 def _failure_not_shown_in_status(
     service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
 ) -> ServiceFailure | None:
-    """Return the failure of a service whose status shows something else, such as an update.
+    """Return a service's failure if its status shows something else, such as a running update.
 
     The result is None if the service has not failed, or if its status is ``Degraded`` anyway.
     """

@@ -47,15 +47,19 @@ class ServiceOfSecret:
 class StatusRow:
     """The inputs for one row of the status.
 
-    A row is about a configured secret, a secret that has left the configuration, or a name that a
-    tree or a service label requests but that cannot be resolved.
+    A row is normally about a configured secret. It may also be about a secret that has left the
+    configuration, or about a name that a tree or a service's label asks for, but for which there is
+    no secret.
 
     Attributes:
-        target: The version that the secret should have; None if the secret is not configured.
-        unresolved_hold: The hold that says why a tree, path or label resolves to no secret.
-        non_rollout_findings: The findings of the steps for leases and aliases, and the warnings.
-        alarm: The hold that announces the expiry of a credential in use.
-        outages: By service, the outage of Vault in which any of its credentials may have expired.
+        target: The secret's versions, with the one that it should have; None if the secret is not
+            configured.
+        unresolved_hold: The hold that says why there is no secret for a tree, a path or a service's
+            label.
+        non_rollout_findings: The findings about leases and aliases, and the warnings.
+        alarm: The hold that warns that a credential in use is about to expire.
+        outages: The services whose credentials may have expired during an outage of Vault. Each
+            service's name is mapped to the reason for that outage.
     """
 
     name: str
@@ -82,13 +86,13 @@ class StatusRow:
         return self.age is not None and self.age.notice is not None
 
     def holds_not_lifting_by_themselves(self) -> list[Hold]:
-        """Return the holds that do not lift by themselves."""
+        """Return the secret's holds that last until an operator acts."""
         return [hold for hold in self.holds if not hold.waits]
 
     def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
         """Return ``(service, hold)`` for each hold that keeps a failing service from its update.
 
-        Holds that lift by themselves are left out.
+        Holds that end without an operator are left out.
         """
         holds = [
             hold
@@ -103,7 +107,10 @@ class StatusRow:
         return [(failing[hold.service], hold) for hold in holds if hold.service in failing]
 
     def has_service_with_lost_credential(self) -> bool:
-        """Return whether a service has a lost credential, or is still being moved off one."""
+        """Return whether a service's credential was revoked or has expired while it was in use.
+
+        The result stays True while the service is being updated to the replacement.
+        """
         if has_lost_credential(self.deadlines):
             return True
         for service in self.services:

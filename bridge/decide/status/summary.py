@@ -176,11 +176,13 @@ def _status_rows(
 
 
 def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
-    """Yield the holds that a secret gets from the state config: a refused write, and a pause.
+    """Yield a secret's holds for a refused write and for a pause, if they need to be reported.
 
-    A write that a server keeps refusing is reported only if all other holds of the secret lift by
-    themselves. The pause is reported only if no hold names it yet, and the secret is ``Degraded``
-    or its version is set aside.
+    A write that Vault or Docker keeps refusing is reported unless another hold of the secret
+    already needs an operator.
+
+    A pause is reported if the secret is ``Degraded`` or its version is set aside, because no
+    corrected value would be rolled out. It is not reported again if another hold names it already.
     """
     if findings.refusal and not row.holds_not_lifting_by_themselves():
         yield findings.refusal
@@ -194,7 +196,10 @@ def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings)
 
 
 def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
-    """Yield a hold on all secrets if the state config is gone, or audit evidence is unwritable."""
+    """Yield the holds that apply to every secret.
+
+    There is such a hold if the state config is gone, or if evidence for auditors cannot be written.
+    """
     if context.is_state_config_lost:
         yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)
     audit = context.swarm.audit
@@ -205,8 +210,9 @@ def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
 def _is_notice_only_for_status(notice: Hold, context: Context) -> bool:
     """Return whether a notice should appear in the status, but not in plans or notifications.
 
-    That is the notice that the bridge restored a secret file which somebody had removed from a
-    service outside any stack. No stack file will repeat that manual update.
+    This applies to one notice: somebody removed a secret's file from a service by hand, and the
+    bridge has put it back. The service must belong to no stack, so that no stack file will remove
+    the file again.
     """
     if notice.reason != Reason.STALE_DEPLOY or not notice.steps:
         return False  # only the notice of a file that was taken away has steps of its own
@@ -242,7 +248,7 @@ def _secrets_to_read_again(
 
 
 def _needs_second_vault_read(target: SecretTarget) -> bool:
-    """Return whether a secret waits for a second read of Vault to confirm the first."""
+    """Return whether Vault must be read again to confirm its answer about a secret."""
     holds = (target.hold, *target.unproven.values())
     return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)
 

@@ -34,9 +34,9 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
 
 
 def with_reasons_for_skipped_precheck(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
-    """Return the plan with each secret's condition saying why its credential gets no test login.
+    """Return the plan, noting in its conditions which secrets get no test login (``precheck``).
 
-    ``causes`` has that cause by secret name, for the secrets that ``precheck`` is not checking.
+    ``causes`` maps the name of each such secret to the reason why its credential is not checked.
     """
     if not causes:
         return plan
@@ -47,11 +47,11 @@ def with_reasons_for_skipped_precheck(plan: Plan, causes: Mapping[str, Unchecked
 def with_prechecks_skipped_by_leader(
     plan: Plan, holder: LeaderLeaseHolder | None, desired: Desired, swarm: SwarmView, now: float
 ) -> Plan:
-    """Return the plan with the secrets marked whose credential gets no test login (``precheck``).
+    """Return the plan, noting in its conditions which secrets the leader's ``precheck`` skips.
 
-    Only the leader knows which those are, so a command takes them from the leader's lease,
-    ``holder``. If no bridge leads, nothing is checked, so every secret with a credential to check
-    is marked.
+    Only the leader knows which credentials get no test login. It publishes their secrets' names
+    with its leader's lease, and a command passes that record as ``holder``. If no bridge leads,
+    nothing is checked, so every secret with a credential to check is noted.
     """
     if holder and holder.leads(now):
         return with_reasons_for_skipped_precheck(plan, holder.unchecked)

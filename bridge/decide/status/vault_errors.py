@@ -26,12 +26,14 @@ MAX_PUBLISHED_TEXT_LENGTH = 400
 
 
 def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -> VaultErrors:
-    """Return why each secret cannot use its version in Vault, for the leader to publish.
+    """Return the errors that keep secrets from using their values in Vault, by secret name.
 
-    Commands that do not ask Vault read these errors from the leader's heartbeat, whose size is
-    limited. If there is room, it also gets the names that a tree or a service's label asks for, but
-    for which there is no secret. A single error stands for all secrets if Vault as a whole is
-    unreachable, or if there are too many errors.
+    The leader publishes them in its heartbeat, for commands that do not ask Vault. The heartbeat's
+    size is limited, so the configured secrets come first. The remaining room goes to names that a
+    tree or a service's label asks for, but for which there is no secret.
+
+    If Vault as a whole is unreachable, or if there are too many errors, a single error stands for
+    all secrets.
     """
     # The configured secrets come first.
     errors: dict[str, Unreadable] = {}
@@ -69,8 +71,8 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
 def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
     """Yield the names of the secrets whose path was deleted from a tree.
 
-    Only secrets with an alias, or of a tree that mirrors all its paths, are included. A command
-    cannot read Vault, and would assume that those secrets still exist.
+    Commands such as `status` have no Vault login, and would assume that these secrets still exist.
+    A secret is included only if it has an alias, or if its tree mirrors all its paths.
     """
     swarm = context.swarm
     for name, versions in sorted(context.unconfigured_versions.items()):
