@@ -403,12 +403,15 @@ def _with_new_task_failures(
 ) -> TaskWatch:
     """Return ``watch``, with the task failures since the previous observation recorded in it.
 
-    A failure normally sets ``watch.died``. There is one exception, for a service whose proof takes
-    longer than its bake. If one of its tasks crashes after staying up for the whole bake, its
-    database may just have restarted. The first such crash only sets ``watch.crashed_at``, and
-    further crashes within ``RECOVERY_PERIOD`` are excused too.
+    A failure normally sets ``watch.died``. A task is ignored if it was lost with its node, never
+    started, or belongs to a former release. It is also ignored if it failed within ``monitor`` in a
+    running update, since Swarm's ``failure_action`` then applies.
 
-    The exception does not cover a task that was unhealthy or exited with 0.
+    A service whose health check needs longer than the bake to fail has one more exception. If one
+    of its tasks crashes after staying up for the whole bake, its database may just have restarted.
+    The first such crash only sets ``watch.crashed_at``, and further crashes within
+    ``RECOVERY_PERIOD`` are excused too. That does not cover a task that was unhealthy or exited
+    with 0.
     """
     now = watch.looked
     has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)

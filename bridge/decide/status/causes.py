@@ -193,8 +193,8 @@ def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | N
 def _hold_blocking_next_version(row: StatusRow, context: Context) -> Hold | None:
     """Return the hold that keeps a secret's next version from being mirrored or issued.
 
-    The result is None if there is no such hold, if the hold ends without an operator, or if Vault
-    was not asked.
+    The result is None if there is no such hold, if it is only a routine wait (``Hold.waits``), or
+    if Vault was not asked.
     """
     target = row.target
     if target is None or target.hold is None or target.hold.waits:

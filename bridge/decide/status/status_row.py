@@ -86,13 +86,17 @@ class StatusRow:
         return self.age is not None and self.age.notice is not None
 
     def holds_not_lifting_by_themselves(self) -> list[Hold]:
-        """Return the secret's holds that last until an operator acts."""
+        """Return the secret's holds, except routine waits (``Hold.waits``).
+
+        A routine wait is, for example, a service's wait for its turn. Most other holds need an
+        operator, but some also end by themselves, such as a closed rollout window.
+        """
         return [hold for hold in self.holds if not hold.waits]
 
     def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
         """Return ``(service, hold)`` for each hold that keeps a failing service from its update.
 
-        Holds that end without an operator are left out.
+        Only holds that may last long count, such as a pause or a closed rollout window.
         """
         holds = [
             hold

@@ -178,8 +178,8 @@ def _status_rows(
 def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:
     """Yield a secret's holds for a refused write and for a pause, if they need to be reported.
 
-    A write that Vault or Docker keeps refusing is reported unless another hold of the secret
-    already needs an operator.
+    A write that Vault or Docker keeps refusing is reported only if all other holds of the secret
+    are routine waits (``Hold.waits``).
 
     A pause is reported if the secret is ``Degraded`` or its version is set aside, because no
     corrected value would be rolled out. It is not reported again if another hold names it already.
@@ -198,7 +198,8 @@ def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings)
 def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
     """Yield the holds that apply to every secret.
 
-    There is such a hold if the state config is gone, or if evidence for auditors cannot be written.
+    There is such a hold if the state config is gone. There is another if evidence for auditors
+    cannot be written, and that holds up changes.
     """
     if context.is_state_config_lost:
         yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)

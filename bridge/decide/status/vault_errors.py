@@ -71,7 +71,7 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
 def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
     """Yield the names of the secrets whose path was deleted from a tree.
 
-    Commands such as `status` have no Vault login, and would assume that these secrets still exist.
+    Commands such as `status` do not ask Vault, and would assume that these secrets still exist.
     A secret is included only if it has an alias, or if its tree mirrors all its paths.
     """
     swarm = context.swarm
