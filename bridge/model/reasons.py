@@ -19,7 +19,7 @@ class State(StrEnum):
 
 
 class ReasonFamily(Enum):
-    """A group of reasons that several modules treat alike."""
+    """A group of status reasons with a similar cause, such as Vault being unavailable."""
 
     VAULT_AWAY = auto()  # Vault cannot be used: the error is transient, or affects every path
     DB_AWAY = auto()  # Vault answers, but its database does not
@@ -37,7 +37,10 @@ class ReasonFamily(Enum):
 
 
 class Owner(Enum):
-    """The people who must act on a reason. Each group has a section in the reference of reasons."""
+    """The people who must act when a status shows a reason, such as the service's owner.
+
+    Each group has a section in ``docs/reference/reasons.md``.
+    """
 
     WRITER = "Whoever writes the secret"
     VAULT = "Vault or database administrator"

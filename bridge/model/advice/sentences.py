@@ -9,7 +9,7 @@ from bridge.model.advice.step import SERVICE, Command, Setting, Shell, Step, Und
 
 
 def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -> str:
-    """Return the advised steps as sentences for an operator, without the last full stop.
+    """Return the advised steps as a paragraph for an operator, without the last full stop.
 
     Args:
         name, service: The names of the secret and the affected service, to put into commands.
@@ -18,12 +18,12 @@ def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -
 
 
 def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
-    """Join the steps into one paragraph, linked by "Then" or "Or", without the last full stop."""
+    """Join advised steps into a paragraph with "Then" or "Or", without the last full stop."""
     return ". ".join(sentences_with_then_or(steps, sentence_of))
 
 
 def sentences_with_then_or(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> list[str]:
-    """Return a sentence for each step; all but the first begin with "Then" or "Or"."""
+    """Return a sentence for each advised step; all but the first begin with "Then" or "Or"."""
     sentences: list[str] = []
     for step in steps:
         link = "Then " if step.then else "Or "

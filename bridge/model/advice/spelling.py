@@ -24,7 +24,7 @@ class RequestChannel(Enum):
         return f"`vault-bridge {command} {secret}`" if secret else f"`vault-bridge {command}`"
 
     def resume(self, secret: str, paused: Collection[str]) -> str:
-        """Return the command that lifts the pause on a secret.
+        """Return the ``resume`` command that ends the pause on a secret.
 
         ``paused`` has the names of the paused secrets. If it has the empty name, all secrets are
         paused, and the command resumes them all.

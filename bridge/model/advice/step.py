@@ -34,7 +34,8 @@ class Command:
     def name_with_flag(self) -> str:
         """The command's name with its flag, if any, as in ``approve --all-waves``.
 
-        ``Condition.futile_commands`` uses the same spelling.
+        ``Condition.futile_commands``, the commands that would not help now, is spelled the same
+        way.
         """
         return f"{self.name} --{self.flag}" if self.flag else self.name
 
@@ -86,7 +87,7 @@ class ReplaceIssuer:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Advice to do nothing, because the hold is intended or lifts by itself."""
+    """Advice to do nothing, because the hold is intended or will end without an operator."""
 
 
 StepAction = Command | Shell | Setting | Write | Undelete | ReplaceIssuer | Wait
@@ -99,14 +100,15 @@ class Step:
     Attributes:
         text: The purpose, in the imperative and without any command.
         action: None for work by hand, which ``text`` describes.
-        when: A condition that only the reader can judge. The bridge leaves out the steps that it
-            knows to be useless.
+        when: A condition that only the operator can judge, such as "the value is not the cause". If
+            the bridge itself knows that a step is useless, it leaves the step out.
         then: Whether this step follows the previous step, or else is an alternative to it.
         needs: A property that the secret's source must have, such as issuing certificates; None if
             ``action`` already implies which sources the step is for.
         kinds: The only source types that the step applies to; empty if ``needs`` or the action
             decides.
-        by: The people who can take the step, unless its action can be taken in Vault.
+        by: The people who can take the step. This does not apply if the step's action can be taken
+            by a write to Vault.
         page: The page that explains the step, below ``docs/``.
         optional: Whether the step can safely be skipped.
     """
@@ -141,7 +143,7 @@ Steps = tuple[Step, ...]
 
 @dataclass(frozen=True, slots=True)
 class OwnSteps:
-    """Advice for one particular hold, notice or service, shown instead of the usual advice."""
+    """Steps for one particular hold, notice or service, which replace its reason's usual advice."""
 
     reason: Reason
     service: str

@@ -29,7 +29,7 @@ def write_steps(steps: Steps) -> list[dict[str, Any]]:
 
 
 def read_steps(written: Any) -> Steps:
-    """Parse the output of ``write_steps``.
+    """Parse the advised steps that ``write_steps`` has serialised.
 
     Return no steps if the data is damaged, or has something that only a later release knows.
     """

@@ -72,7 +72,7 @@ USE_CURRENT_NAMES = (GIVE_ALIAS, USE_ALIAS_IN_STACK_FILE, _RENDER)
 
 
 def steps_to_fix_service_first(name: str) -> Steps:
-    """Return the steps for a service that failed on a version, but may itself be the cause."""
+    """Return the advice after a failed rollout whose cause may be the service, not the version."""
     logs = Shell(("docker", "service", "logs", name), only_shows=True)
     return (
         Step(f"find out why {name} fails", logs),

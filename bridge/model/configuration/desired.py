@@ -20,7 +20,7 @@ from bridge.model.versions.source import Prefix, Source
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """Permission for some services to request some secrets by label.
+    """A rule in the configuration that lets services request secrets by a service label.
 
     Attributes:
         services: Pattern of service names, as in ``shop_*``.
@@ -60,7 +60,7 @@ def wave_of(service: str, waves: Waves) -> int:
 
 
 class Format(StrEnum):
-    """The format that turns the fields of a Vault version into the bytes of a Docker secret."""
+    """The output format in which a Vault version's fields are written into a Docker secret."""
 
     RAW = "raw"
     JSON = "json"
@@ -87,7 +87,10 @@ class TrailingNewline(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class KvLease:
-    """The lease of a credential that a pipeline writes to a KV v2 path (``kv.lease``).
+    """Where to find the lease of a credential that is stored at a KV v2 path (``kv.lease``).
+
+    Another program, such as a CI pipeline, gets the credential from Vault and writes it to the path
+    together with its lease id.
 
     Attributes:
         id_field: The field that holds the lease id.
@@ -134,8 +137,8 @@ class Content:
     def shape(self) -> str:
         """A string that identifies these rendering rules, such as ``raw:password``.
 
-        Labels store it with each version and each refusal of content, so that a later change of the
-        rules is noticed.
+        The bridge stores it in a label whenever it mirrors a version or refuses a version's
+        content. It can then notice that the rules have changed since.
         """
         parts = [self.format.value]
         if self.field is not None:
@@ -218,7 +221,7 @@ class LeaseRules:
         rotate_every: The age at which a generation is replaced; None for no limit.
         rotate_on: A KV v2 path whose every new version requests a new generation; None if unset.
         grace: How long a former credential stays valid after its last use.
-        overlap_max: How long tasks on nodes that are down count as users of a former credential.
+        overlap_max: How long a former credential is kept valid for tasks on nodes that are down.
     """
 
     rotate_before: float = 1 / 3
@@ -255,10 +258,10 @@ class DesiredSecret:
         aliases: Pairs of a file and the fixed name that holds that file's newest proven version.
         stack_keys: Pairs of a stack and the key under which its Compose files refer to the secret.
         adopt_names: Names of its hand-made Docker secrets other than ``name`` and ``name_vN``.
-        mistake: A configuration error: why no credential can have the fields that its files need.
-            Empty if there is none.
-        file_stack_keys, file_adopt_names: ``stack_keys`` and ``adopt_names`` for single files, each
-            entry prefixed with the file.
+        mistake: A message if the configuration asks for fields that no credential of this source
+            can have; otherwise empty.
+        file_stack_keys, file_adopt_names: Like ``stack_keys`` and ``adopt_names``, but configured
+            for one of the secret's ``files``. Each tuple begins with that file's name.
         rotates: Pairs of a file and whether that file's age counts towards ``max_age``. For a file
             that is not listed, this is guessed from the name of its field or of the file.
     """
@@ -283,7 +286,7 @@ class DesiredSecret:
 
     @property
     def never_rotated_files(self) -> frozenset[str]:
-        """The files that are never rotated, so their age is ignored."""
+        """The files that are not expected to change, such as a user name; their age is ignored."""
         configured = dict(self.rotates)
         return frozenset(
             file
@@ -303,12 +306,12 @@ class DesiredSecret:
 
     @property
     def former_names(self) -> dict[str, str]:
-        """The other names that its Docker secrets may have, each mapped to the file that it holds.
+        """The names besides ``name_vN`` that this secret's Docker secrets may have.
 
         These are the configured ``adopt_names``, and the aliases that are not named like their
         file's Docker secret.
 
-        The file is "" for a name that belongs to the whole secret.
+        Each name is mapped to the file that it holds, or to "" if it belongs to the whole secret.
         """
         by_file = {name: file for file, name in self.file_adopt_names}
         aliases = {name: file for file, name in self.aliases if name != self.names[file]}
@@ -324,7 +327,7 @@ class DesiredSecret:
 
     @property
     def hand_made_base_names(self) -> tuple[str, ...]:
-        """The names that hand-made Docker secrets of this secret may have, apart from ``_vN``."""
+        """The names that this secret's hand-made Docker secrets may have, without any ``_vN``."""
         return (*self.names.values(), *self.former_names)
 
     known_as = hand_made_base_names  # released name
@@ -417,7 +420,9 @@ class ServiceKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ServiceRule:
-    """One entry of ``rollout.services``. A field that is None is left to later entries.
+    """One entry of ``rollout.services``, with settings for the services that it matches.
+
+    If a field is None, the next matching entry that sets the field decides.
 
     Attributes:
         services: A service's name, or a pattern such as ``shop_*``.
@@ -441,10 +446,12 @@ class Rollout:
         part_in_flight: That limit as a fraction of the affected services; 0 to use
             ``max_in_flight``.
         waves: The rollout order for secrets without their own ``waves``.
-        settle: The quiet period after a change, which merges successive changes into one rollout.
+        settle: The time for which a rollout waits after a change in Vault, so that several changes
+            in a row cause only one rollout.
         settle_max: The longest time for which ``settle`` may delay a change.
         bake: How long all tasks of a service must stay up on a version to prove it.
-        timeout: The longest time without a new good task before the rollout fails.
+        timeout: The longest time in which no further task comes up on the new version. After that
+            the rollout fails.
         all_go_back: Whether a version that fails on one service is quarantined for all, so that
             they all roll back.
         windows: The times at which rollouts may start; empty for any time.
@@ -487,7 +494,7 @@ class Rollout:
         return max(self.bake, unhealthy_after)
 
     def health_proof_outlasts_bake(self, unhealthy_after: float) -> bool:
-        """Return whether tasks must stay up beyond the bake, until a health check could fail."""
+        """Return whether a rollout waits beyond the bake, until a health check could fail."""
         return self.bake_and_proof_seconds(unhealthy_after) > self.bake
 
     def kind_of(self, service: str) -> ServiceKind | None:

@@ -66,9 +66,10 @@ def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:
 
 
 def entry_names_by_hand_made_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
-    """Map each name that a hand-made Docker secret may have to its configured secret's name.
+    """Map each name that a hand-made Docker secret may have to the configured secret's name.
 
-    The result is the ``owners`` argument of ``belongs_to_other_entry``.
+    For example, ``old`` maps to ``db`` if ``db`` has ``adopt_names: [old]``. The result is the
+    ``owners`` argument of ``belongs_to_other_entry``.
     """
     return {name: secret.name for secret in secrets for name in secret.hand_made_base_names}
 

@@ -42,7 +42,10 @@ class Receiver:
     hosts: tuple[str, ...] = ()
 
     def concerns(self, secret: str) -> bool:
-        """Return whether the receiver subscribes to a secret. The empty name always matches."""
+        """Return whether the receiver subscribes to messages about a secret.
+
+        The name is empty for a message about no particular secret, which every receiver gets.
+        """
         if not (secret and self.secrets):
             return True
         return any(fnmatchcase(secret, pattern) for pattern in self.secrets)
@@ -64,7 +67,7 @@ class Message:
     for_pagers: bool = True
 
     def body_within(self, limit: int) -> str:
-        """Return the body cut to ``limit`` bytes of UTF-8. The remedy is shortened last."""
+        """Return the body cut to ``limit`` bytes of UTF-8; the advice at its end is cut last."""
         details = self.body.removesuffix(self.remedy)
         room = limit - len(self.remedy.encode(errors="replace"))
         return _truncate(_truncate(details, room) + self.remedy, limit)

@@ -80,7 +80,10 @@ VERIFICATION_PENDING = VerificationResult(None)
 
 
 class Engine(StrEnum):
-    """A database type that ``precheck`` can log in to. The value also names the required extra."""
+    """A database type that ``precheck`` can log in to.
+
+    The value is also the name of the pip extra that installs the database's driver.
+    """
 
     POSTGRESQL = "postgresql"
     MYSQL = "mysql"

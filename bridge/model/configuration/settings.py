@@ -115,7 +115,7 @@ class RequestSettings:
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """The KV v2 path at which a write makes the bridge read other paths at once."""
+    """The KV v2 path ``poll.trigger``: a write to it makes the bridge read Vault at once."""
 
     mount: str
     path: str

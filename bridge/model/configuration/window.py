@@ -23,8 +23,8 @@ _SEPARATOR = re.compile(r"\s*([-\u2013,])\s*")
 class Window:
     """A maintenance window: a time range on some days of the week, in a time zone.
 
-    It follows the local clock. If the clock skips all of it, as when summer time begins, it opens
-    at that jump and lasts as long as usual.
+    The times are local. If the clock skips the whole window, as when summer time begins, the window
+    opens at that jump and lasts as long as usual.
 
     Attributes:
         days: Days on which it opens; 0 is Monday.
@@ -140,9 +140,10 @@ def _clock_jump_time(local: datetime, zone: ZoneInfo) -> float | None:
 
 
 def _possible_opening_times(start: datetime, end: datetime, zone: ZoneInfo) -> list[float]:
-    """Return when the local clock may enter the span from ``start`` to ``end``, earliest first.
+    """Return the timestamps at which a window from ``start`` to ``end`` may open, earliest first.
 
-    There can be several such moments around a change to or from summer time.
+    ``start`` and ``end`` are local times. Around a change to or from summer time, the clock can
+    enter that span more than once.
     """
     first, second = _possible_timestamps(start, zone)
     if first > second:
@@ -163,7 +164,7 @@ def next_window_opening(windows: Iterable[Window], now: float) -> float | None:
 def longest_seconds_without_window(windows: Iterable[Window], now: float) -> float:
     """Return the longest time, in seconds, during which no window is open; 0 if there is none.
 
-    It looks a year ahead, since the end of summer time lengthens one closure.
+    It looks a year ahead, since one gap between windows is longer when summer time ends.
     """
     spans = sorted(span for window in windows for span in window.open_periods(now, _YEAR))
     longest = 0.0

@@ -26,11 +26,14 @@ Cost = Callable[..., int]
 
 
 class OverBudget(Exception):
-    """A template exceeds a limit. The message names the limit and quotes no value."""
+    """A template needs more work, or builds a larger value, than the bridge allows.
+
+    The message names the limit and quotes no value.
+    """
 
 
 def size_of(value: object) -> int:
-    """Return a value's size for a template's budget, including nested values.
+    """Return the size of a value in a template, in characters, including nested values.
 
     Raises:
         OverBudget: The value exceeds a limit.
@@ -54,7 +57,7 @@ def size_of(value: object) -> int:
 
 
 def checked_size(size: int) -> int:
-    """Return ``size``, or raise ``OverBudget`` if it is too large for one value."""
+    """Return ``size``, or raise ``OverBudget`` if a template may not build so large a value."""
     if size > MAX_SIZE:
         raise OverBudget(f"a value has more than {MAX_SIZE:,} characters")
     return size
@@ -67,7 +70,10 @@ def _checked_bits(count: int) -> int:
 
 
 def _length_implied_by(value: object) -> int:
-    """Return how long an argument may make a template's output: ``80`` for 80, ``2`` for "ab"."""
+    """Return the length that a template argument stands for: a number's value, or its ``len``.
+
+    For example, the width 80 gives 80, and the string "ab" gives 2.
+    """
     return abs(value) if isinstance(value, int) else len(value) if isinstance(value, Sized) else 0
 
 
@@ -108,7 +114,7 @@ def _modulo_cost(left: object, num: object = 2) -> int:
 
 
 class _SizeCheckingFormatter(SandboxedFormatter):
-    """Checks the running size of ``str.format``'s output before it formats each field."""
+    """Runs a template's ``str.format``, raising ``OverBudget`` before the output gets too large."""
 
     size = 0
 
@@ -131,7 +137,7 @@ def _padding_cost(_subject: object, /, *args: Any, **kwargs: Any) -> int:
 
 
 def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
-    """Return the cost of a template filter that visits each item, or each character of a string."""
+    """Return the work, in characters, of a template filter that visits each item or character."""
     return checked_size(len(items) * STEP_COST) if isinstance(items, Sized) else 0
 
 
@@ -174,7 +180,7 @@ def _wordwrap_cost(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int
 
 
 def _search_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
-    """Return a template's cost for searching a string, if every position has to be compared."""
+    """Return the work, in characters, of a template's search in a string, in the worst case."""
     texts = (
         argument for argument in (*args, *kwargs.values()) if isinstance(argument, str | bytes)
     )

@@ -88,8 +88,8 @@ def describe_flaws(flaws: Iterable[Flaw]) -> str:
 
 
 def flaw_warning(flaws: Iterable[Flaw]) -> str | None:
-    """Return a warning about a version that looks damaged but is used anyway; None if needless.
+    """Return a warning about a version that looks damaged but is used anyway.
 
-    An empty field is common, and causes no warning.
+    Return None if it has no flaw other than empty fields, which are common.
     """
     return describe_flaws(flaw for flaw in flaws if flaw.sign != DamageSign.EMPTY) or None

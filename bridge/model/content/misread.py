@@ -67,7 +67,7 @@ def _possible_field_names(
 def misparsed_name_error(
     environment: jinja2.Environment, template: str, looked_up: AbstractSet[str]
 ) -> str:
-    """Return an error if jinja2 parses a field name as a subtraction or division; else "".
+    """Return an error if jinja2 reads a field name such as ``tls-key`` as arithmetic; else "".
 
     Args:
         looked_up: The names that the template does not define itself.
@@ -87,7 +87,7 @@ def misparsed_name_error(
 def field_that_jinja_misreads(
     environment: jinja2.Environment, template: str, fields: AbstractSet[str]
 ) -> str:
-    """Return a field that the template names in a way that jinja2 misreads; else "".
+    """Return the name of a field that jinja2 would not find as the template writes it; else "".
 
     An example is ``tls.crt``, which jinja2 reads as an attribute of ``tls``.
     """

@@ -17,8 +17,8 @@ def without_newline(data: Concealed) -> bytes:
 def newline_variants(data: Concealed) -> list[Concealed]:
     """Return the common variants of a value that differ only in their trailing newline.
 
-    The engine never returns a Docker secret's value. It only confirms an exact guess, so callers
-    try each variant.
+    The engine never returns a Docker secret's value, and can only be asked whether it equals given
+    bytes. So callers compare a Docker secret with each variant.
     """
     bare = without_newline(data)
     forms = dict.fromkeys((bare, bare + b"\n", bare + b"\r\n", data.reveal() + b"\n"))

@@ -17,7 +17,10 @@ MAX_BYTES = 511_999
 
 
 class Concealed:
-    """Secret bytes that cannot leak into a log, traceback, format string or pickle (I6)."""
+    """Secret bytes that cannot leak into a log, traceback, format string or pickle.
+
+    No secret value may appear in any output of the bridge (I6).
+    """
 
     __slots__ = ("_data",)
 
@@ -44,12 +47,12 @@ class Concealed:
 def render_files(
     fields: Mapping[str, Any], content: Content, issued: Mapping[str, Concealed] | None = None
 ) -> dict[str, Concealed]:
-    """Render the value of each file of a version. Raises like ``render``.
+    """Render the value of each file of a version; raise ``ContentRefused`` if that fails.
 
     Args:
-        issued: Given only for a credential that Vault issued. It has the files that the code for
-            that type of source has already rendered, and may be empty. Users cannot correct Vault's
-            response, so its non-string fields are converted to text instead of refused.
+        issued: None unless Vault issued the credential. Otherwise it has the files that the source
+            has already rendered, and may be empty. Fields of an issued credential that are not
+            strings are converted to text instead of refused, since users cannot correct them.
     """
     values = {}
     for file, file_content in content.by_file.items():

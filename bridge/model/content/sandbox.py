@@ -39,7 +39,7 @@ def _charge_budget(cost: int) -> None:
 
 
 def _paid(value: Any) -> Any:
-    """Subtract a value's size from the running template's budget, and return the value.
+    """Charge a value's size to the work that the template may still do, and return the value.
 
     A generator is charged for each item as the item is consumed.
     """
@@ -59,26 +59,30 @@ def _charge_for_each_yielded_item(items: Iterable[Any]) -> Iterator[Any]:
 
 
 def _iterated(value: Any) -> Any:
+    """Charge the template's budget for a loop over a value, and return the value."""
     _charge_budget(costs.per_item_cost(value))
     return value
 
 
 def _steps(value: Any, count: int) -> Any:
+    """Charge ``count`` steps to the template's budget, and return the value."""
     _charge_budget(count * STEP_COST)
     return value
 
 
 def _searched(value: Any) -> Any:
+    """Charge the template's budget for an ``in`` test on a value, and return the value."""
     return value if isinstance(value, dict) else _paid(value)
 
 
 def _charge_for_operation(
     name: str, cost: costs.Cost | None, args: Iterable[Any], kwargs: Mapping[str, Any]
 ) -> list[Any]:
-    """Subtract an operation's cost from the template's budget; return the arguments to pass.
+    """Charge a filter, operator or call to the template's budget; return its arguments.
 
-    The first of ``args`` is the value that the filter or method works on. For ``join`` and ``sum``,
-    iterators become lists, so that their items can be counted.
+    The budget is the work that one rendering may do. The first of ``args`` is the value that the
+    filter or method works on. For ``join`` and ``sum``, iterators become lists, so that their items
+    can be counted.
     """
     counts_items = name in {"join", "sum"}
     args = [
@@ -111,9 +115,10 @@ def _wrap_with_budget_charges(
 
 
 class Sandbox(ImmutableSandboxedEnvironment):
-    """A sandboxed jinja2 environment that charges each operation of a template to a budget.
+    """A sandboxed jinja2 environment that limits how much work a template may do.
 
-    Compile a template with ``compile_metered``, and run it with ``render``.
+    Each operation is charged to a budget. Compile a template with ``compile_metered``, and run it
+    with ``render``.
     """
 
     intercepted_binops = frozenset(ImmutableSandboxedEnvironment.default_binop_table)
@@ -170,7 +175,10 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return tree
 
     def compile_metered(self, text: str, functions: dict[str, Any]) -> jinja2.Template:
-        """Compile a template, adding budget charges where jinja2 has no hook, as in loops."""
+        """Compile a template so that its loops and expressions count towards the limit on work.
+
+        jinja2 has no hook for them, so the charges are inserted into the syntax tree.
+        """
         tree = self.parse(text)
         for node in list(tree.find_all(nodes.Node)):
             _insert_budget_charges(node)
@@ -217,7 +225,7 @@ def _insert_budget_charges(node: nodes.Node) -> None:
 
 
 def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
-    """Render a template with a fresh budget. Raises ``OverBudget`` or the template's own error."""
+    """Render a template within the limit on work; raise ``OverBudget`` or the template's error."""
     token = _remaining_budget.set(MAX_STEPS * STEP_COST)
     try:
         return template.render(variables)

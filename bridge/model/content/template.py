@@ -51,7 +51,7 @@ _INCLUDE_NODES = (
 
 
 class _NotPrintable(Exception):
-    """The error for printing a value, such as null or a list, that only has Python syntax."""
+    """A template prints a value such as null or a list, which would come out in Python's syntax."""
 
 
 def _to_printable(value: object) -> object:
@@ -171,7 +171,10 @@ def _compile_within_limits(template: str) -> tuple[_UndefinedNames, jinja2.Templ
 
 @lru_cache(maxsize=1024)
 def fields_in(template: str) -> frozenset[str] | None:
-    """Return the fields that a valid template names; None if it may access others too."""
+    """Return the names of the fields that a valid template reads.
+
+    Return None if it may read any field, as when it loops over ``fields``.
+    """
     tree = _environment().parse(template)
     uses = sum(map(_is_fields_variable, tree.find_all(jinja2.nodes.Name)))
     return (
@@ -220,7 +223,10 @@ _FIELD_NAME_HINT = (
 
 
 def _may_be_field_name_error(message: str) -> bool:
-    """Return whether jinja2 gives this message for names like ``user@host`` or ``my field``."""
+    """Return whether a jinja2 syntax error may come from a field name such as ``user@host``.
+
+    A name with a space, such as ``my field``, is another example.
+    """
     return "unexpected char" in message or "expected token 'end of" in message
 
 
@@ -253,7 +259,7 @@ def render_template(template: str, fields: Mapping[str, Any]) -> str:
 def _missing_fields_message(
     names: _UndefinedNames, template: str, fields: Mapping[str, Any]
 ) -> str:
-    """Return an error that lists the missing fields, as far as the template names them."""
+    """Return an error that lists the fields which the template names and the version lacks."""
     hidden = _inaccessible_field_message(template, fields)
     if hidden:
         return hidden

@@ -37,7 +37,9 @@ from bridge.model.versions.source import Identity, Source
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class EarlierContent:
-    """The earlier versions whose age a new version inherits if it has the same content.
+    """The earlier versions to compare a new version with, to find how old its content is.
+
+    If the new version has the same content as an earlier version, it inherits that content date.
 
     Attributes:
         dates: The content dates of the existing versions, by id.
@@ -64,17 +66,18 @@ class CreateSecret:
         labels: The labels of the new Docker secret.
         former: Id and name of an existing Docker secret of the same version, or None. If its bytes
             turn out to be equal, nothing is created.
-        earlier: Ids and names of earlier versions, newest first. The first with equal bytes is
-            recorded, because its value then stays in use.
+        earlier: Ids and names of earlier versions, newest first. The first that has the new
+            version's bytes is noted in a label, because its value then stays in use.
         files: The Docker secrets of those versions, by version id and then by file.
-        keepable: Ids of the versions whose unchanged files services may keep.
+        keepable: Ids of the earlier versions whose Docker secrets a service may keep, for the files
+            that the new version leaves unchanged.
         kept: The older Docker secrets that services have kept in place of those versions' files,
             each with its file name.
         preceding: The newest earlier version; None for the first version, and if the command
             ``resync`` recreates a version.
         unmirrored: The Vault versions between ``preceding`` and this one, newest first.
-        predecessors: Earlier versions to compare with. If there are any, the new version is refused
-            for a sign of damage that none of them has.
+        predecessors: Earlier versions to check for flaws. If there are any, the new version is
+            refused if it has a flaw that none of them has.
         is_rotation_open: Whether the rotation to ``preceding`` is known to be unfinished, so that
             ``wait --until unused`` cannot have succeeded for it.
         outgoing: The versions that services leave in this rotation, newest first.
@@ -143,7 +146,10 @@ class MintGeneration:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether all existing credentials of the secret are lost, failed or about to expire."""
+        """Whether services would have no working credential without this new generation.
+
+        That is so if all existing generations are lost, have failed or are about to expire.
+        """
         return self.untried
 
     @property
@@ -189,7 +195,8 @@ class TendGeneration:
     Attributes:
         grace: For ``SHORTEN``: the lease's remaining lifetime in seconds.
         patience: For a renewal: the maximum delay before a retry, in seconds.
-        absent: Ids of tasks on nodes that are down, which no longer count as users.
+        absent: Ids of tasks on nodes that are down. The credential is no longer kept valid for
+            them.
         even_used: For ``REVOKE``: whether to revoke while the credential is in use
             (``--revoke-first``).
         at: For ``RETIRE``: the time to write into the label, seconds since the epoch.
@@ -301,14 +308,14 @@ class Annotate:
 
     @property
     def quarantine_count(self) -> int:
-        """The number of quarantines that this write sets."""
+        """The number of quarantine labels that this action writes."""
         return len(quarantines_in(self.put))
 
     quarantines = quarantine_count  # released name
 
     @property
     def rolled_back_at(self) -> str:
-        """When a ``docker service rollback`` was seen, if this write records one; else empty."""
+        """The time of a ``docker service rollback`` that these labels record; empty if none."""
         quarantines = quarantines_in(self.put) if self.reason == Reason.SET_ASIDE else {}
         return next(
             (
@@ -335,7 +342,7 @@ class Annotate:
 
     @property
     def adopted_identity(self) -> Identity | None:
-        """The version that a hand-made Docker secret becomes, if this write adopts it."""
+        """The Vault version as which these labels adopt a hand-made Docker secret; else None."""
         origin = origin_of(self.put)
         return origin.identity if origin else None
 
@@ -360,8 +367,8 @@ class RollService:
     Attributes:
         template: The fingerprint of the TaskTemplate on which the decision was based. If it has
             changed since, nothing is written. Changes of labels or scale do not affect it.
-        job_index: For a job: the version index at which it had no task left to run. Any write since
-            may have started a run, so nothing is written then.
+        job_index: For a job: the service's version index when it had no task left to run. If the
+            index has changed, a run may have started, so the job is not updated.
         scales_to_zero: Whether the update also sets the count of a finished job to 0.
     """
 
@@ -437,7 +444,7 @@ class SwitchAlias:
 
     @property
     def docker_name(self) -> str:
-        """The names of the aliases."""
+        """The names of the aliases that are created or relabelled, joined by commas."""
         names = (*(name for _, name in self.creates), *(alias.name for alias in self.relabels))
         return ", ".join(names)
 
@@ -449,11 +456,14 @@ class SwitchAlias:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RemoveSecret:
-    """Remove a Docker secret that nothing needs, after a final read of the swarm (I1).
+    """Remove a Docker secret that no service, task or rollout needs any more.
+
+    The swarm is read once more just before, since a needed version must never be removed (I1).
 
     Attributes:
-        prunes: The secret's source, if the version is removed for being old; a rollback target is
-            then spared. None for the command ``forget``, and for the removal of a single file.
+        prunes: The secret's source, if the version is removed for being old. The removal is then
+            skipped if the version is a rollback target. None for the command ``forget``, and for
+            the removal of a single file.
         stray: Whether it is a file that lacks the labels of a version.
         one_file: Whether the other files of its version are kept.
     """
@@ -475,7 +485,7 @@ class RemoveSecret:
 
 @dataclass(frozen=True, slots=True)
 class NoteState:
-    """Set and remove labels of the state config, such as refused content and results of requests.
+    """Set and remove labels of the state config, for example to record a request's result.
 
     Attributes:
         secret: The name of the affected secret; empty when the config itself is created.
@@ -520,7 +530,7 @@ Chain = tuple[Action, ...]
 
 
 def backoff_key_for_issuing(secret: str) -> str:
-    """Return the key under which failures to issue a secret's next credential delay the retry."""
+    """Return the key in ``Memory.backoffs`` for failed attempts to issue a secret's credential."""
     return f"mint {secret}"
 
 
@@ -552,12 +562,15 @@ def action_key(action: Action) -> str:
 
 
 def is_backoff_key_of_create_secret(key: str) -> bool:
-    """Return whether a backoff key belongs to a ``CreateSecret``."""
+    """Return whether a key in ``Memory.backoffs`` is that of a failed ``CreateSecret`` action."""
     return key.startswith("create ")
 
 
 def service_id_in_backoff_key(key: str) -> str:
-    """Return the service id in a ``RollService`` backoff key; empty for other actions."""
+    """Return the id of the service whose failed update a key in ``Memory.backoffs`` stands for.
+
+    The result is empty if the key belongs to any other action than ``RollService``.
+    """
     verb, _, rest = key.partition(" ")
     return rest.partition(" ")[0] if verb == "roll" else ""
 

@@ -45,7 +45,7 @@ class PlannedMove:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Change:
-    """One user-visible change. Label writes and renewals do not count.
+    """One change that ``plan`` shows to the user. Label writes and renewals are not shown.
 
     Attributes:
         docker_secret: The name of the Docker secret that is created or removed, or whose credential
@@ -94,7 +94,7 @@ class Change:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Forecast:
-    """All foreseeable changes until the desired state is reached.
+    """All changes that the bridge expects to make until the swarm matches Vault.
 
     Attributes:
         changes: The changes, in the order in which they start.
@@ -120,7 +120,7 @@ class Forecast:
 
     @property
     def counts(self) -> Mapping[str, int]:
-        """The number of changes of each kind, and the summary's other totals."""
+        """The totals for a plan's summary, such as the number of changes of each kind."""
         kinds = Counter(change.kind.value for change in self.changes)
         return {
             **{kind.value: kinds[kind.value] for kind in ChangeKind},

@@ -22,8 +22,8 @@ class Hold:
     Attributes:
         secret: Name in the configuration; empty for a hold on all secrets.
         service: Name of the held service; empty for the whole secret.
-        until: Earliest time at which the hold lifts, seconds since the epoch; None if unknown.
-        waits: Whether the hold lifts by itself, as when a service waits for its turn. Otherwise an
+        until: Earliest time at which the hold ends, seconds since the epoch; None if unknown.
+        waits: Whether the hold ends by itself, as when a service waits for its turn. Otherwise an
             operator has to act.
         cause: The underlying reason, such as the pause that lets a credential expire.
         version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
@@ -45,7 +45,8 @@ class Hold:
     def as_finding(self, rank: Rank, state: State | None = None) -> StatusFinding:
         """Return the hold as a finding for the status.
 
-        The default state is ``Rolling`` if the hold lifts by itself, and otherwise ``Held``.
+        The default state is ``Rolling`` if the hold will end without an operator, and otherwise
+        ``Held``.
         """
         if state is None:
             state = State.ROLLING if self.waits else State.HELD
@@ -78,10 +79,11 @@ class ServiceCondition:
             service is not in the swarm.
         changed: When its latest roll began or finished, seconds since the epoch; None if it was
             never rolled.
-        asked_by: Origin of the mapping: the configuration, a label or a reference.
+        asked_by: Why the service gets the secret: it is listed, asks by label, or has it already.
         phase: Phase of its rollout, across all its secrets; None if the bridge does not track it.
         is_named: Whether the message names the service already.
-        error: Only the cause of a failure, once the service is back on its former version.
+        error: The cause of a failure without the rest of the message, once the service is back on
+            its former version.
         steps: The next steps, where the usual ones for the reason do not fit.
         outranked: The other findings on the service, in the order of ``Rank``.
         hidden_failure: The service's failure, if ``state`` shows an update or a hold instead.
@@ -122,14 +124,20 @@ class ServiceCondition:
 
     @property
     def message_with_name(self) -> str:
-        """The message, prefixed with the service's name unless it is empty or has the name."""
+        """The message, with the service's name in front.
+
+        An empty message, or a message that already names the service, is returned as it is.
+        """
         if not self.message or self.is_named:
             return self.message
         return f"{self.name}: {self.message}"
 
     @property
     def is_rolling(self) -> bool:
-        """Whether the service is being updated, or crashes while its update waits for its turn."""
+        """Whether the service is being updated, or is about to be.
+
+        A crashing service also counts while its update waits for a hold that ends by itself.
+        """
         if self.state == State.ROLLING:
             return True
         if self.reason != Reason.SERVICE_UNHEALTHY:
@@ -187,8 +195,8 @@ class LeaseCondition:
     def ends(self) -> float | None:
         """When the credential expires unless its lease is renewed.
 
-        This is the former name of ``lease_ends``, which the status page's details were released
-        with.
+        This equals ``lease_ends``. The name stays because the status page's details were released
+        with it.
         """
         return self.lease_ends
 
@@ -205,7 +213,7 @@ class LeaseCondition:
 
     @property
     def invalidated_by(self) -> InvalidatedBy:
-        """The way the credential becomes invalid: by its lease, a rotation or a fixed expiry."""
+        """How the credential becomes invalid: by the end of its lease, a rotation or an expiry."""
         return (
             InvalidatedBy.ROTATION
             if self.static
@@ -259,7 +267,8 @@ class Condition:
     Attributes:
         vault_version: Vault's current version, or the newest generation; None if Vault gave no
             answer.
-        running_version: The oldest version that a live task has; None if no task runs with any.
+        running_version: The oldest version that a task has which has not finished; None if no task
+            has any.
         versions: Mirrored versions, oldest first.
         created: When the oldest content that a task has was first written, seconds since the epoch.
         overdue_at: When the content in use exceeds ``max_age``, seconds since the epoch; None
@@ -275,8 +284,8 @@ class Condition:
         unchecked: Why ``precheck`` does not watch the credential in use; None if it does, or if the
             secret has none.
         cause: The root cause, if ``reason`` is only its consequence or hides it.
-        has_lost_credential: Whether a service has a credential that no longer works, or is not yet
-            up on its replacement.
+        has_lost_credential: Whether a service has a revoked or expired credential, or had one and
+            is not yet up on the replacement.
         deadline: When the credential in use expires, if its replacement is held up.
         pause: The name under which the secret is paused; empty if all are, None if it is not.
         held_by: The reasons of the holds that keep an update from a failing service.
@@ -332,7 +341,7 @@ class Condition:
 
     @property
     def root_reason(self) -> Reason:
-        """The root cause if there is one, and otherwise ``reason``. It determines the next step."""
+        """The reason that the advice is chosen for: ``cause`` if it is set, or else ``reason``."""
         return self.cause or self.reason
 
     @property
@@ -342,12 +351,15 @@ class Condition:
 
     @property
     def has_newer_version(self) -> bool:
-        """Whether Vault has a newer version than the oldest one that runs."""
+        """Whether Vault's current version is newer than the oldest version that a task has."""
         running, newest = self.running_version, self.vault_version
         return running is not None and newest is not None and newest > running
 
     @property
     def running_lease(self) -> LeaseCondition | None:
-        """The lease of the oldest generation that tasks run; the newest lease if they run none."""
+        """The lease of the oldest generation that a task has.
+
+        If no task has any generation, this is the newest lease.
+        """
         by_version = {lease.version: lease for lease in self.leases}
         return by_version.get(self.running_version or max(by_version, default=0))

@@ -13,7 +13,7 @@ from bridge.model.reasons import Reason, State
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class StatusFinding:
-    """One candidate for the status of a secret, or of one of its services.
+    """One rule's statement about a secret or a service, which the status may show.
 
     Each step of a cycle may report findings. The status shows the finding that ranks first.
 

@@ -11,7 +11,9 @@ from bridge.model.swarm.view import SwarmView
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class LastRead:
-    """The latest read of the swarm, by a leader or a standby.
+    """The latest read of the swarm, from which leases are renewed while the swarm is down.
+
+    Both the leader and a standby keep it.
 
     Attributes:
         swarm: The read, with the generations that this bridge has stored since.

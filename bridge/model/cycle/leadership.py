@@ -51,9 +51,10 @@ _FINISHED_STATES = frozenset(("complete", "failed", "shutdown"))
 def task_has_finished(tasks: Iterable[Mapping[str, Any]], container: str) -> bool:
     """Return whether the swarm knows that the task in a container has finished.
 
-    The node that ran the task reports these states after the container exits, and they are final. A
-    stale answer from a manager can therefore miss an exit but never invent one. ``rejected`` and
-    ``orphaned`` do not count, because managers also set them without knowing.
+    The task must be ``complete``, ``failed`` or ``shutdown``. Its node reports these states after
+    the container exits, and they are final. A stale answer from a manager can therefore miss an
+    exit, but never show one that did not happen. ``rejected`` and ``orphaned`` do not count,
+    because managers also set them without hearing from the node.
     """
     return bool(container) and any(_has_finished_in_container(task, container) for task in tasks)
 
@@ -72,7 +73,9 @@ def _has_finished_in_container(task: Mapping[str, Any], container: str) -> bool:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class LeaderLeaseHolder:
-    """The bridge that holds the leader lease, as it describes itself.
+    """The description that the leading bridge stores of itself in a Docker config.
+
+    That config is the *leader lease*: the leader renews it, and a standby takes over if it expires.
 
     Attributes:
         id: A unique id that is never reused.
@@ -110,7 +113,7 @@ class LeaderLeaseHolder:
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
-        """Parse a config's labels; return None if the lease is free or its label is damaged."""
+        """Parse the leader from its Docker config's labels; None without one, or if damaged."""
         try:
             raw = json.loads(labels[HOLDER_LABEL])
             required = {key: str(raw[key]) for key in _KEYS}
@@ -131,24 +134,28 @@ class LeaderLeaseHolder:
         return holder
 
     def age(self, now: float) -> float:
-        """Return the seconds since the last renewal, assuming that both clocks agree."""
+        """Return the seconds since the leader last renewed its claim to lead.
+
+        This assumes that the leader's clock agrees with the clock of ``now``.
+        """
         return max(0.0, now - parse_nanoseconds(self.at) / 1e9)
 
     def is_unexpired(self, now: float) -> bool:
-        """Return whether the lease is unexpired, assuming that both clocks agree.
+        """Return whether the leader renewed its claim to lead within ``LEADER_LEASE_TTL``.
 
-        Even then, another bridge may take over if the holder has exited.
+        This assumes that the leader's clock agrees with the clock of ``now``. Even if the claim has
+        not expired, another bridge may take over if the leader has exited.
         """
         return self.age(now) <= LEADER_LEASE_TTL
 
     holds = is_unexpired  # released name
 
     def leads(self, now: float) -> bool:
-        """Return whether the lease is unexpired and the holder is not known to have exited."""
+        """Return whether this bridge's claim to lead is unexpired, and no exit of it is known."""
         return self.is_unexpired(now) and not self.ended
 
     def has_configuration(self, desired: Desired) -> bool:
-        """Return whether the holder runs with exactly this configuration."""
+        """Return whether the leader runs with exactly this configuration."""
         return self.configuration == desired.digest
 
     goes_by = has_configuration  # released name
@@ -185,7 +192,10 @@ def write_vault_errors(errors: VaultErrors) -> str:
 
 
 def read_vault_errors(text: str) -> VaultErrors:
-    """Parse the ``seen`` label, skipping damaged entries and unknown reasons."""
+    """Parse the leader's Vault errors from the label ``seen``, by secret name.
+
+    Damaged entries and unknown reasons are skipped.
+    """
     errors: dict[str, Unusable] = {}
     try:
         entries = json.loads(text).items()
@@ -204,7 +214,7 @@ def read_vault_errors(text: str) -> VaultErrors:
 
 
 def lease_config_name(instance: str) -> str:
-    """Return the name of the Docker config that holds the lease of an instance."""
+    """Return the name of the Docker config that records which bridge of an instance leads."""
     return f"{PREFIX}{instance}.leader"
 
 

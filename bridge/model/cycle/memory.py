@@ -27,17 +27,19 @@ class TaskWatch:
         wanted: Ids of the Docker secrets that the tasks should hold.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets.
         good: Ids of the running tasks that hold all of ``wanted``.
-        since: The time from which all of these tasks were up, and none was missing or outdated.
-        best: The highest number of good tasks observed at once.
-        idle: Observed seconds without convergence since ``best`` last increased.
+        since: The time from which all tasks in ``good`` were up, and no task was missing or had
+            other secrets.
+        best: The highest number of tasks in ``good`` at any one read.
+        idle: The seconds for which the rollout was seen to make no progress: the service has not
+            converged, and ``best`` has not increased.
         looked: The time of the latest read of the tasks.
-        died: Whether a task has failed that Swarm's update did not watch.
+        died: Whether a task has failed while Swarm's update was not monitoring it.
         lost: Ids of the service's tasks that were observed on nodes that were down.
         stuck: Observed seconds during which no task could start. They are excluded from ``idle``.
-        started: The id of the latest task with all of ``wanted`` that a node has prepared or
-            started, by ``Task.place``: its slot, or its node in a global service.
-        vanished: The number of such tasks that Swarm replaced and forgot between two reads, by
-            ``Task.place``. That happens if Swarm keeps no task history.
+        started: For each slot, the id of the latest task with all of ``wanted`` that a node has
+            prepared or started. The key is ``Task.slot_key``.
+        vanished: For each slot, how often the task in ``started`` was replaced and no longer listed
+            at the next read. That happens if Swarm keeps no task history.
         up_since: The time from which each running task counts as up, by task id; no earlier than
             any failure.
         failed: Ids of the tasks with all of ``wanted`` that have failed.
@@ -63,15 +65,15 @@ class TaskWatch:
 
     @property
     def keeps_vanishing(self) -> bool:
-        """Whether Swarm has replaced and forgotten several tasks of one slot, as in a crash loop.
+        """Whether several tasks of one slot were replaced and dropped from Swarm's task list.
 
-        In a global service, a node counts as a slot. A single such task may only have left a node
-        that was drained.
+        That is how a crash loop looks if Swarm keeps no task history. One such task is not enough,
+        since it may only have left a drained node. In a global service, a node counts as a slot.
         """
         return any(count > 1 for count in self.vanished.values())
 
     def shifted(self, seconds: float) -> TaskWatch:
-        """Return a copy for a clock that was set forward by ``seconds``."""
+        """Return a copy with ``seconds`` added to all times, after the clock has jumped."""
         return replace(
             self,
             since=self.since + seconds,
@@ -105,7 +107,7 @@ class TimeOnAliasedVersion:
     is_in_spec: bool = False
 
     def shifted(self, seconds: float) -> TimeOnAliasedVersion:
-        """Return a copy for a clock that was set forward by ``seconds``."""
+        """Return a copy with ``seconds`` added to its timestamp, after the clock has jumped."""
         return replace(self, looked=self.looked + seconds)
 
 
@@ -119,7 +121,8 @@ class Backoff:
         message: The latest error.
         reason: The reason to report for the delayed change.
         passes: Whether the failure is transient. Otherwise an operator must act.
-        unknown: Whether the action may have taken effect, or still may (I13).
+        unknown: Whether the write got no answer, so that it may have taken effect or still may
+            (I13).
         secrets: Names of the action's secrets.
         service: The name of the service that the action updates; empty if none.
         issuer: The ``issuer`` of a failed ``MintGeneration``. A new issuer cancels the backoff.
@@ -145,17 +148,17 @@ class Backoff:
     is_slowed: bool = False
 
     def shifted(self, seconds: float) -> Backoff:
-        """Return a copy for a clock that was set forward by ``seconds``."""
+        """Return a copy with ``seconds`` added to all times, after the clock has jumped."""
         since = None if self.since is None else self.since + seconds
         return replace(self, until=self.until + seconds, since=since)
 
 
 @dataclass(frozen=True, slots=True)
 class PendingConfirmation:
-    """A note that something seems to be gone from Vault, kept until a second read confirms it.
+    """A note that a path or version seems gone from Vault, kept until a second read agrees.
 
-    One read is no proof, because a lagging standby or a restore in progress briefly gives the same
-    answer.
+    One read is no proof, because a lagging Vault standby or a restore in progress briefly gives the
+    same answer.
 
     Attributes:
         as_of: The start of the first read that missed it.
@@ -165,7 +168,7 @@ class PendingConfirmation:
     as_of: float
 
     def shifted(self, seconds: float) -> PendingConfirmation:
-        """Return a copy for a clock that was set forward by ``seconds``."""
+        """Return a copy with ``seconds`` added to its timestamp, after the clock has jumped."""
         return replace(self, as_of=self.as_of + seconds)
 
 
@@ -183,13 +186,15 @@ class Memory:
         second_looks: Pending confirmations of something missing in Vault, by secret name.
         vanished: The start of the first lookup that did not find a generation's lease, by Docker
             secret id.
-        lease_ends: Expiries that a program supplies, by Docker secret id; see ``lives``.
+        lease_ends: Lease expiries by Docker secret id, set only by a program that builds its own
+            ``Memory``. The bridge itself uses ``lives``.
         dates: The times of dated events on this process's clock, by ``(object id, original date)``.
             See ``event_time``.
         met: The times at which objects were first observed, by ``(object id, date)``. For a service
             update, these are the service's id and the engine's start time of the update. For a
             Docker secret, or a task on a lost node, the date is 0.
-        trials: Trial times of versions that are not yet good, by service id and version id.
+        trials: How long tasks have run on versions that have an alias and are not yet good, by
+            service id and version id.
         values: Names of the generations whose value this process keeps for an alias.
         lives: The last known lifetime of each lease and static password, by Docker secret id.
     """
@@ -212,8 +217,8 @@ class Memory:
         """Convert an event's time from another machine's clock to this process's clock.
 
         ``owner`` is the id of the object that carries the time ``date``. That time is compared with
-        our clock once, when it is first observed. After that only elapsed time counts, even if
-        either clock is set. A future date counts as now.
+        this process's clock once, when it is first observed. After that only elapsed time counts,
+        even if somebody adjusts either clock. A future date counts as now.
         """
         return self.dates.get((owner, date), min(date, now))
 
@@ -233,7 +238,11 @@ class Memory:
     all_since = event_times  # released name
 
     def first_observed_at(self, owner: str, now: float, date: float = 0.0) -> float:
-        """Return when an object or update was first observed; ``now`` if it is new."""
+        """Return when this process first saw a Docker secret, task or service update.
+
+        ``owner`` is the object's id, and ``date`` is an update's start time. The result is ``now``
+        if the process has not seen it before.
+        """
         return self.met.get((owner, date), now)
 
     met_at = first_observed_at  # released name
@@ -278,7 +287,7 @@ def _shifted_records(records: Mapping[_Key, _Record], seconds: float) -> dict[_K
 
 
 class Result(StrEnum):
-    """The result of an action."""
+    """How an action ended, for example done, failed or without an answer."""
 
     DONE = "done"
     MOVED = "moved"  # a concurrent write came first: read again at once
@@ -297,7 +306,8 @@ class Outcome:
         set_aside: Why a new credential was quarantined after its test login (``precheck``); empty
             if it was not.
         content_dates: The dates with which a version was created; None if all its content is new.
-        created: If the action created a version: the Docker secret that completes the version.
+        created: If the action created a version: the Docker secret that carries the version's
+            labels, which is created last.
         lease_left: Whether a credential that could not be used may still be valid.
     """
 

@@ -45,7 +45,7 @@ class Plan:
         rolling: Whether a change is in progress, so that the swarm should be read again soon.
         moving: Whether services are still changing. False if only former credentials remain to be
             retired.
-        doubtful: Names of the secrets whose last Vault read needs a confirmation soon.
+        doubtful: Names of the secrets to read from Vault again soon, to confirm the last answer.
         refusals: Writes that a server refuses, by secret name. The leader stores them in the state
             config, for commands that run in other processes.
         verifications: The services to verify now, in the background.
@@ -71,7 +71,10 @@ class Plan:
 
     @property
     def finished(self) -> bool:
-        """Whether nothing remains to do or await, except holds that need an operator."""
+        """Whether the bridge has nothing left to do or to wait for.
+
+        Holds that only an operator can end may remain.
+        """
         return not self.chains and not self.rolling and not any(h.waits for h in self.holds)
 
 
@@ -80,7 +83,7 @@ _RENEWALS = frozenset((CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY)
 
 
 def is_renewal(action: Action) -> bool:
-    """Return whether an action is a renewal, which is safe in any state of the swarm."""
+    """Return whether an action renews a lease or custody token, which is always safe."""
     return isinstance(action, TendGeneration) and action.step in _RENEWALS
 
 
@@ -109,10 +112,11 @@ def only_mirrors(chain: Chain) -> bool:
 
 
 def needs_fresh_swarm_read(chain: Chain) -> bool:
-    """Return whether the swarm objects that these actions rely on must first be read again.
+    """Return whether the swarm must be read again before a sequence of actions is carried out.
 
-    An outdated read is safe only if all the actions are renewals, or all mirror KV versions.
-    Mirroring a KV version changes no service, and the engine refuses a name that is taken.
+    Only the objects that the actions rely on need reading. No read is needed if all the actions are
+    renewals, or if all mirror KV versions. Mirroring a KV version changes no service, and the
+    engine refuses a name that is taken.
     """
     return not (only_mirrors(chain) or only_renews(chain))
 
@@ -167,10 +171,10 @@ def without_postponable_actions(plan: Plan) -> Plan:
 
 
 def vault_paths_to_read_again(plan: Plan, world: World) -> set[Source]:
-    """Return the watched Vault paths to read again before a plan is executed.
+    """Return the Vault paths to read once more before a plan is carried out.
 
     These are the KV paths of the versions that services get, and the roles from which the plan
-    issues credentials, except static roles.
+    issues credentials. Static roles, and paths that the bridge does not poll, are left out.
     """
     paths: set[Source] = set()
     for action in (action for chain in plan.chains for action in chain):

@@ -46,7 +46,7 @@ class PlannedChange:
 
     @classmethod
     def of(cls, change: Change) -> PlannedChange:
-        """Return the stored form of a change."""
+        """Return a change in the form that a plan file stores."""
         return cls(
             kind=change.kind,
             name=change.name,
@@ -165,7 +165,10 @@ def _read_change(raw: Mapping[str, Any]) -> PlannedChange:
 
 
 def _differences(planned: PlannedChange, current: PlannedChange) -> Iterator[str]:
-    """Yield the first difference between two changes to the same object, if any."""
+    """Yield a message if a change in the plan file differs from the change that is due now.
+
+    Both changes concern the same service or Docker secret. Only the first difference is described.
+    """
     if planned.id != current.id:
         yield f"{planned.name} was removed and recreated"
     elif planned.moves != current.moves:

@@ -37,7 +37,7 @@ class SecretChange:
 
     Attributes:
         version: The version being rolled out.
-        record: The baseline, the start time, and whether the rollout is a rollback.
+        record: The rollout record, with the baseline and the start time.
     """
 
     version: SecretVersion
@@ -60,28 +60,31 @@ class SecretChange:
 
     @property
     def was_unhealthy(self) -> bool:
-        """Whether the service failed before this rollout."""
+        """Whether the service already had fewer tasks than desired when this rollout began."""
         return self.record.unhealthy
 
     @property
     def is_repair(self) -> bool:
         """Whether this rollout is a repair, and not an ordinary update of a working service.
 
-        A repair is a rollback, restores a version that somebody took from the service, or began
-        while the service was failing.
+        A rollout is a repair in any of these cases:
+
+        - It is a rollback.
+        - It restores a version that somebody took from the service.
+        - It began while the service was failing.
         """
         return self.record.back or self.record.repairs or self.record.unhealthy
 
     def began_on_failing_service_since(self, failed_at: float) -> bool:
-        """Return whether this rollout began at or after ``failed_at``, while the service failed.
+        """Return whether this rollout began on a failing service, no earlier than ``failed_at``.
 
-        A rollback does not count.
+        The result is False for a rollback.
         """
         is_later = parse_seconds(self.record.at) >= failed_at
         return is_later and self.was_unhealthy and not self.record.back
 
     def matches_task_template(self, service: Service) -> bool:
-        """Return whether the task template, secrets aside, is as it was when the rollout began."""
+        """Return whether only secrets have changed in the TaskTemplate since the rollout began."""
         return service.matches_template_hash(self.record.frame)
 
     is_intact = matches_task_template  # released name
@@ -107,7 +110,8 @@ class RolloutStatus:
         lacks_tasks: Whether fewer tasks run the current spec than desired.
         unhealthy: Whether its tasks or its verification fail, even if its secrets report another
             reason first.
-        in_flight: Whether it counts towards ``max_in_flight`` (I7).
+        in_flight: Whether it counts towards ``max_in_flight``, the limit on services that are
+            updated at once (I7).
         baked_at: When its current tasks will have baked; None unless they have converged.
         resting: The number of slots in which a worker is between two regular runs.
         down_after: The secrets whose update began the service's present outage.

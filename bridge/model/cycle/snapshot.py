@@ -40,7 +40,7 @@ _PLAIN_TYPES = {
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The state of Vault that a command obtained from a local running bridge.
+    """Vault's state as a running bridge has cached it, handed to a command on the same host.
 
     Attributes:
         asked: The number of paths that the bridge does not watch, which the command read from Vault
@@ -82,12 +82,17 @@ def write_view(view: VaultView) -> Json:
 
 
 def write_memory(memory: Memory) -> Json:
-    """Return the parts of the memory that a local command needs, as JSON values.
+    """Return the parts of a running bridge's memory that a command needs, as JSON values.
 
-    These are the leases that Vault no longer has, the backoffs with their retry times, the names of
-    the generations whose value is kept for an alias, and the last known expiries. Without them, a
-    command would doubt what the bridge has confirmed, and announce actions that have already
-    failed.
+    The parts are:
+
+    - the leases that Vault no longer has;
+    - the backoffs, with their retry times;
+    - the names of the generations whose value is kept for an alias;
+    - the last known expiries.
+
+    Without them, a command would doubt what the bridge has confirmed, and announce actions that
+    have already failed.
     """
     backoffs = {key: _field_values(backoff) for key, backoff in memory.backoffs.items()}
     return {
@@ -99,7 +104,7 @@ def write_memory(memory: Memory) -> Json:
 
 
 def read_memory(raw: Mapping[str, Any]) -> Memory:
-    """Parse the output of ``write_memory``. Raises like ``read_view``."""
+    """Parse the output of ``write_memory``; raise the same errors as ``read_view``."""
     backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
     vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
     values = frozenset(map(str, raw.get("values", ())))

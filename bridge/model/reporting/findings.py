@@ -21,7 +21,7 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The result of one check.
+    """The result of one check of the configuration, a server or a service.
 
     Attributes:
         where: The configuration key, server or service that was checked.
@@ -55,9 +55,9 @@ class Finding:
 
 
 class _MessageWithRules(str):
-    """A message that lists missing policy rules, and also holds them in ``rules``.
+    """A message that lists missing Vault policy rules, and has them as objects in ``rules``.
 
-    The rules are kept when a text is put in front with ``+``.
+    ``"some text" + message`` keeps the attribute ``rules``.
     """
 
     __slots__ = ("rules",)
@@ -85,7 +85,7 @@ def missing_rules_suffix(*rules: Rule) -> str:
 
 
 def lacks_rights(finding: Finding) -> bool:
-    """Return whether a finding requires an update of the Vault policy."""
+    """Return whether a check has found that the Vault policy lacks a right."""
     return bool(finding.missing) and finding.level in {Level.WARNING, Level.ERROR}
 
 

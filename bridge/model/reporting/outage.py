@@ -7,7 +7,9 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class KeptCredential:
-    """One credential during a swarm outage. Times are seconds since the epoch, or None if unknown.
+    """A credential's expiry times while the swarm is unreachable.
+
+    Times are seconds since the epoch, or None if unknown.
 
     Attributes:
         secret: Name in the configuration.
@@ -17,8 +19,8 @@ class KeptCredential:
         expires: When it expires unless it is renewed.
         custody_expires: When its custody token expires unless it is renewed.
         hard_end: Its maximum expiry.
-        deadline: When its services are locked out if the outage lasts; also None if no service
-            has it.
+        deadline: When it stops working for its services if the outage lasts; also None if no
+            service has it.
     """
 
     secret: str
@@ -46,14 +48,18 @@ class Outage:
 
     @property
     def renews_leases(self) -> bool:
-        """Whether this bridge renews leases during the outage. A restart would forget them."""
+        """Whether this bridge renews any lease while the swarm is unreachable.
+
+        It knows the leases only from its last read of the swarm, so a restart would end the
+        renewals.
+        """
         return any(credential.renewed for credential in self.credentials)
 
     renews = renews_leases  # released name
 
     @property
     def deadlines(self) -> dict[str, float]:
-        """When each secret's services are first locked out if the outage lasts, by secret name."""
+        """By secret name: when a credential in use first stops working if the outage lasts."""
         deadlines: dict[str, float] = {}
         for credential in self.credentials:
             if credential.deadline is not None:
@@ -63,5 +69,5 @@ class Outage:
 
     @property
     def deadline(self) -> float | None:
-        """When the first service is locked out if the outage lasts; None if that is unknown."""
+        """When the first credential in use stops working if the outage lasts; None if unknown."""
         return min(self.deadlines.values(), default=None)

@@ -65,11 +65,11 @@ class HeartbeatRecord:
 
 
 def health_status(vitals: HeartbeatRecord, age: float) -> Health:
-    """Return a bridge's health.
+    """Return whether a bridge is healthy, with a message, given its latest heartbeat.
 
-    An unreachable server does not make the bridge unhealthy, since a restarted bridge would wait
-    for it too. Neither does a refused credential, except during an update of the bridge's own
-    service, which is then rolled back.
+    A bridge stays healthy if Vault or the swarm is unreachable, since a restart would not help. It
+    also stays healthy if its credential is refused. The exception is a refusal during an update of
+    the bridge's own service: the bridge is then unhealthy, so that Swarm rolls the update back.
 
     Args:
         age: Seconds since the last heartbeat.

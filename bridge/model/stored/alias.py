@@ -27,8 +27,8 @@ class Alias:
 
     Attributes:
         file: The entry of the secret's ``files`` that it holds; empty without ``files``.
-        version_id: The id of the version whose bytes it holds. An adopted Docker secret is its own
-            version, or has None if ``adopt`` could not compare it with Vault.
+        version_id: The id of the version whose bytes it holds. For an adopted alias, this is the
+            alias's own id, or None if ``adopt`` could not compare it with Vault.
     """
 
     id: str
@@ -40,7 +40,10 @@ class Alias:
 
     @property
     def is_a_version(self) -> bool:
-        """Whether the alias was adopted, and so is the only Docker secret of its version."""
+        """Whether the alias is a hand-made Docker secret that was adopted as a version.
+
+        That version then has no Docker secret ``name_vN`` besides the alias.
+        """
         return self.version_id == self.id
 
     @classmethod
@@ -62,8 +65,8 @@ class Alias:
 def alias_labels(instance: str, secret: str, file: str, version_id: str | None) -> dict[str, str]:
     """Return the labels of an alias.
 
-    They declare version 3 of the label format, which older bridges refuse. Such a bridge would
-    otherwise revoke a credential that the alias still holds.
+    They declare version 3 of the label format, so that bridges from before aliases refuse them.
+    Such a bridge would otherwise revoke a credential that the alias still holds.
     """
     labels = {INSTANCE: instance, SECRET: secret, ALIAS_OF: version_id or "", LAYOUT: "3"}
     if file:

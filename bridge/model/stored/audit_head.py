@@ -21,7 +21,7 @@ FIRST_PREVIOUS_HASH = "0" * 64
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AuditHead:
-    """The number and hash of the last evidence record for auditors, as stored in the swarm.
+    """The number and hash of the latest record in the evidence log, stored in the state config.
 
     Attributes:
         seq: The record's number, counted from 1; 0 if there is no record.
@@ -31,8 +31,8 @@ class AuditHead:
         signed: The number of the last record that a signature covers; 0 for none.
         trouble: The error that prevents writing records; empty if there is none.
         holds: Whether that error holds all changes (``audit.on_failure: hold``).
-        lost: Whether a command has created the state config again, and no leader has stored a
-            head since. There may then be records, although ``seq`` is 0.
+        lost: Whether a command has recreated the state config, and no leader has written this label
+            since. The log may then have records, although ``seq`` is 0.
     """
 
     seq: int = 0

@@ -15,13 +15,14 @@ from bridge.model.text.times import parse_nanoseconds
 
 @dataclass(frozen=True, slots=True)
 class ContentOrigin:
-    """The version that introduced a value, which later versions repeat unchanged.
+    """The first of several consecutive versions that have the same value.
 
     Attributes:
         created: Vault's ``created_time`` of that version.
         rotated: Whether that version is known to have replaced a different value.
-        through: The last version with this value that was mirrored before the rotation was
-            confirmed. Later versions are no part of that rotation. None in an older bridge's label.
+        through: The number of the last version with this value that was mirrored before the
+            rotation to the value was confirmed. Later versions do not belong to that rotation. None
+            if an older bridge wrote the label.
     """
 
     version: int

@@ -41,7 +41,7 @@ class LabelCopy(DockerSecret):
 
 
 def write_label_copy(secret: LabelCopy) -> str:
-    """Serialise a Docker secret's name and labels, as a copy for a label of another object."""
+    """Serialise a copy of a version's name and labels, to store in another object's label."""
     copy = {
         "revision": secret.revision,
         "name": secret.name,
@@ -90,10 +90,10 @@ def latest_label_copies(
 
 
 def _is_same_instance_and_secret(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
-    """Return whether a copy of labels names the same instance and secret as its keeper.
+    """Return whether a copy of labels has the instance and secret of the object that stores it.
 
-    ``keeper`` has the labels of the Docker secret or config that stores the copy. The check keeps
-    one instance from supplying another's versions. A copy of an alias is refused too.
+    ``keeper`` has the labels of that Docker secret or config. The check prevents one instance from
+    supplying the versions of another instance. The result is also False for a copy of an alias.
     """
     own = (label for label in (INSTANCE, SECRET) if label in keeper)  # a config has no secret
     is_same = INSTANCE in keeper and all(copy.labels.get(label) == keeper[label] for label in own)

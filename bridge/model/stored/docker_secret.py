@@ -42,10 +42,10 @@ class DockerSecret:
 
 
 def intern_secret(secret: DockerSecret) -> DockerSecret:
-    """Return the cached object that equals a Docker secret, or else cache and return this one.
+    """Return an equal ``DockerSecret`` from an earlier read if there is one, to save memory.
 
-    Most Docker secrets never change. Successive reads of thousands of them thus share one set of
-    labels, and reuse what was parsed from those labels.
+    Otherwise cache ``secret`` and return it. Most Docker secrets never change, so successive reads
+    of thousands of them share one set of labels, and reuse what was parsed from those labels.
     """
     cached = _CACHE.get(secret.id)
     if cached == secret:
@@ -72,7 +72,7 @@ class StoredFile(NamedTuple):
 
 
 def docker_names_of_extra_files(secret: str, files: list[str], docker_name: str) -> dict[str, str]:
-    """Return the Docker secret names of a version's other files, by file.
+    """Return the Docker secret names for all of a version's files but the first, by file.
 
     A version with several files has a Docker secret for each. ``docker_name`` is that of the first
     file, and the others get the same suffix, such as ``_v2``.
@@ -83,9 +83,10 @@ def docker_names_of_extra_files(secret: str, files: list[str], docker_name: str)
 
 
 def labels_for_extra_file(labels: Mapping[str, str], file: str) -> dict[str, str]:
-    """Derive from a version's labels those for the Docker secret of its second or later file.
+    """Return the labels for the Docker secret of a version's second or later file.
 
-    They omit the ``source`` label, which would mark the Docker secret as a version of its own.
+    They are derived from the version's ``labels``. They omit the label ``source``, which would mark
+    the Docker secret as a version of its own.
     """
     return {**{key: labels[key] for key in _SHARED_LABELS}, FILE: file, **_LAYOUT}
 
@@ -93,11 +94,11 @@ def labels_for_extra_file(labels: Mapping[str, str], file: str) -> dict[str, str
 def first_file_labels(
     labels: Mapping[str, str], file: str, parts: Mapping[str, StoredFile]
 ) -> dict[str, str]:
-    """Derive from a version's labels those for the Docker secret of its first file.
+    """Return the labels for the Docker secret of a version's first file.
 
-    If the secret has ``files``, the label ``source`` is renamed to ``files_of``. An early bridge,
-    which does not check the format of labels, would otherwise mistake this file for a whole
-    version.
+    They are derived from the version's ``labels``. If the secret has ``files``, the label
+    ``source`` is renamed to ``files_of``. An early bridge, which does not check the format of
+    labels, would otherwise mistake this file for a whole version.
     """
     if not file:
         return dict(labels)
@@ -114,7 +115,10 @@ def is_extra_file_of_version(labels: Mapping[str, str]) -> bool:
 
 
 def read_extra_files(labels: Mapping[str, str]) -> dict[str, StoredFile]:
-    """Return the Docker secrets of a version's other files, by file; empty if damaged."""
+    """Parse from a version's labels the Docker secrets of all its files but the first.
+
+    The result is keyed by file, and is empty if the label is damaged.
+    """
     try:
         entries = json.loads(labels.get(PARTS, "{}")).items()
         return {file: StoredFile(*map(str, part)) for file, part in entries}

@@ -22,7 +22,10 @@ _QUARANTINE_TEXTS = {
 
 
 def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
-    """Return whether ``adopt`` wrote a quarantine, to keep a service on its adopted version."""
+    """Return whether a quarantine was written by the command ``adopt``, and not for a fault.
+
+    ``adopt`` sets other versions aside for a service, to keep the service on its adopted version.
+    """
     return mark.by == QuarantineCause.OPERATOR and any(
         v.adopted == mark.at for v in versions if v.adopted
     )
@@ -67,8 +70,8 @@ class RolloutAttempt:
     """The last rollout of a version to one service. Times are RFC 3339, or empty.
 
     The start time is no longer known once the service has rolled back from a failure. ``untried``
-    means that the service had no task to prove the version, ``skipped`` that it already had the
-    content.
+    means that the service had no task to prove the version. ``skipped`` means that the service
+    already had the version's content, and was not updated.
     """
 
     started: str
@@ -80,7 +83,10 @@ class RolloutAttempt:
 
 @dataclass(frozen=True, slots=True)
 class QuarantineOrBlock:
-    """A description of a quarantine or blocked rollout. An empty ``service_id`` means all."""
+    """A description of a quarantine, or of a rollout whose tasks could not start.
+
+    An empty ``service_id`` stands for all services.
+    """
 
     service_id: str
     what: str
@@ -115,7 +121,7 @@ class VersionHistory:
     def attempts(self) -> dict[str, RolloutAttempt]:
         """The version's last rollout to each service, by service id.
 
-        A failure that applies to all services is listed under the empty id.
+        If a failure has set the version aside for all services, it is listed under the key "".
         """
         failed = {
             s: quarantine.at
@@ -134,7 +140,7 @@ class VersionHistory:
         }
 
     def quarantines_and_blocks(self) -> Iterator[QuarantineOrBlock]:
-        """Yield the quarantines, then the blocked rollouts."""
+        """Yield the version's quarantines, then its rollouts whose tasks could not start."""
         for service_id, quarantine in self.version.asides.items():
             yield QuarantineOrBlock(
                 service_id, _QUARANTINE_TEXTS[quarantine.by], quarantine.at, quarantine.why
@@ -162,7 +168,7 @@ class VersionHistory:
 
     @property
     def started_at(self) -> float | None:
-        """When the first service was updated to the version, according to the remaining records."""
+        """When the first service was updated to the version, going by its rollout records."""
         times = (parse_seconds(record.at) for record in self.version.records.values())
         return min(filter(None, times), default=None)
 
@@ -220,9 +226,11 @@ class VersionHistory:
     move = describe_rollout  # released name
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> TimeSpan:
-        """Return the period in which a credential was valid, or a value without a lease was in use.
+        """Return the period in which this version's value was valid or in use.
 
-        The bridge knows how long a value is accepted only if it has a lease. An unknown start is 0.
+        For a generation, it is the time in which the credential was valid. For a KV value the
+        bridge cannot know that, so it is the time in which services used the value. An unknown
+        start is 0.
 
         Args:
             newer: The secret's later versions. A value's use ends when one of them becomes good.

@@ -74,10 +74,10 @@ class Leased:
         issuer: For a certificate: the fingerprint of its issuer.
         chain_expires: For a certificate: the expiry of its chain if that is earlier, RFC 3339.
         unrevocable: For a certificate: when Vault reported that it cannot revoke it, RFC 3339.
-        dead: The evidence that the credential no longer works, although Vault may still have it;
-            empty without any.
-        crashes: The number of consecutive generations that were issued because tasks crashed on
-            the one before, including this one.
+        dead: Why the bridge knows that the credential no longer works, although Vault may still
+            have it; otherwise empty.
+        crashes: How many generations in a row, including this one, were issued because tasks
+            crashed on the previous generation.
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
             this generation fulfils, RFC 3339; empty if that path was not read when it was mirrored.
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
@@ -109,7 +109,7 @@ class Leased:
 
     @property
     def is_tracked(self) -> bool:
-        """Whether the labels hold the lease id or serial of a credential that may still be valid.
+        """Whether the credential may still be valid, and its lease id or serial number is stored.
 
         Without these labels the bridge could neither check nor revoke the credential.
         """
@@ -216,7 +216,7 @@ def user_label(fields: Mapping[str, Any]) -> dict[str, str]:
 def custody_token_metadata(instance: str, secret: str) -> dict[str, str]:
     """Return the Vault token metadata that marks a secret's custody tokens.
 
-    The bridge touches no token without it.
+    The bridge never renews or revokes a token that lacks this metadata.
     """
     return {"bridge": instance, "secret": secret}
 
@@ -235,9 +235,9 @@ LookupResult = Life | Gone | Unknown
 
 @dataclass(frozen=True, slots=True)
 class GenerationView:
-    """The result of looking up one generation's lease and custody token.
+    """The result of looking up one generation's lease and custody token in Vault.
 
-    A certificate has neither, so both fields report whether it is valid.
+    A certificate has no lease or token, so ``lease`` and ``custody`` both say whether it is valid.
 
     Attributes:
         as_of: When the lookup started, seconds since the epoch.
@@ -249,7 +249,10 @@ class GenerationView:
 
     @property
     def lease_and_token_alive(self) -> bool:
-        """Whether lease and token are both alive. Any other result is looked up again next time."""
+        """Whether Vault still has both the lease and the custody token.
+
+        If not, they are looked up again at the next read.
+        """
         return isinstance(self.lease, Life) and isinstance(self.custody, Life)
 
     is_plain = lease_and_token_alive  # released name
@@ -267,7 +270,7 @@ class GenerationView:
     def is_outdated(self, now: float) -> bool:
         """Return whether the lease needs a new lookup, because its known expiry has passed.
 
-        The last lookup must be at least a second old.
+        The result is False while the last lookup is less than a second old.
         """
         if not isinstance(self.lease, Life):
             return False

@@ -52,14 +52,16 @@ class RollRecord:
             had no reference.
         baked: Whether the service has baked on this version before. ``back`` does not imply that,
             since the rollback target may be a version that the service skipped.
-        repairs: Whether the rollout only repairs a manual change. ``docker service rollback`` then
-            restores that change, and is no evidence against the version.
+        repairs: Whether the rollout only undoes a manual change of the service. A later
+            ``docker service rollback`` then restores that change, and is no evidence against the
+            version.
         untried: Whether the service is a job or was scaled to 0, so that no task could bake.
             ``before`` is then kept, and the record reopens once the service has tasks.
         skipped: Whether the service already had this version's content, and kept its tasks.
         run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
             if its tasks stayed up.
-        job: Release 0.2.0's guess that the service is a job. It is kept, and decides nothing.
+        job: Whether release 0.2.0 guessed that the service is a job. The value is kept in the
+            label, but no rule reads it.
         longest_run: The longest run that is known of a worker, in seconds; 0 if none is.
         scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
         uptime: The most seconds that a task of a server is known to have stayed up before this
@@ -89,9 +91,10 @@ class RollRecord:
 
     @property
     def is_closed(self) -> bool:
-        """Whether the rollout is done and cannot reopen.
+        """Whether the rollout has finished for good.
 
-        A rollout that finished without a task (``untried``) may reopen once the service has tasks.
+        A rollout to a job or to a service at 0 replicas (``untried``) does not count, even if it is
+        done. It may be opened again once the service has tasks.
         """
         return bool(self.done) and not self.untried
 
@@ -168,7 +171,7 @@ class RollRecord:
 
 
 class QuarantineCause(StrEnum):
-    """The cause of a quarantine, which determines when it is lifted."""
+    """Why a version was set aside, which determines when it may be rolled out again."""
 
     FAILURE = "failure"  # a service failed on it, and nothing else was to blame
     SUSPECT = "suspect"  # it was rolled out together with another version, and that failed
@@ -185,9 +188,9 @@ FAILURE_CAUSES = frozenset(
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class UndecidedTries:
-    """The retries of a version on a service that also fails without that version.
+    """The record of retrying a version on a service that fails on its former version too.
 
-    The failure then gives no verdict on the version, so the bridge tries the version again.
+    It is then unknown whether the new version is to blame, so the bridge rolls it out again.
 
     Attributes:
         frame: The service's template hash at its failure. A change of the hash ends the retries.
@@ -225,8 +228,8 @@ class Quarantine:
         at: When the version was quarantined, RFC 3339.
         why: The explanation shown to users.
         tried: For a suspect: whether it was already tried alone.
-        tries: The retries so far. None if the version is not retried even when the service fails
-            without the version too, as in the labels of releases up to 0.5.0.
+        tries: The retries of a version whose service fails on the former version too. None if the
+            version is not to be retried, as in the labels of releases up to 0.5.0.
         is_final: Whether a task that started after the failure has stayed up on the former version.
     """
 
@@ -239,7 +242,10 @@ class Quarantine:
 
     @property
     def is_undecided(self) -> bool:
-        """Whether the service has failed without the version too, so the version is tried again."""
+        """Whether it is unknown if the version is to blame, so that it is tried again.
+
+        That is so if the service has failed on its former version too.
+        """
         if self.tries is None:
             return False
         return self.by == QuarantineCause.SERVICE or (
@@ -257,7 +263,7 @@ class Quarantine:
 
     @classmethod
     def read(cls, text: str) -> Quarantine:
-        """Parse a version's ``aside`` label. A damaged one counts as an operator's quarantine."""
+        """Parse a version's label ``aside``; a damaged label counts as an operator's quarantine."""
         try:
             raw = json.loads(text)
             by, at, why = QuarantineCause(raw["by"]), str(raw["at"]), str(raw["why"])
@@ -277,9 +283,9 @@ def quarantine_label_name(service_id: str = "") -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BlockedRollout:
-    """A label that records a rollout that was blocked before any of its tasks started.
+    """The record of a rollout whose tasks could not start, as for lack of a node or an image.
 
-    The rollout is retried automatically.
+    That is no evidence against the version, so the rollout is retried automatically.
 
     Attributes:
         why: The explanation shown to users, with the engine's masked error.
@@ -310,7 +316,10 @@ class BlockedRollout:
 
     @classmethod
     def read(cls, text: str) -> BlockedRollout | None:
-        """Parse a label ``blocked.<service id>``; None if it is damaged, which causes a retry."""
+        """Parse a version's label ``blocked.<service id>``; return None if it is damaged.
+
+        A rollout with a damaged label is therefore retried.
+        """
         try:
             raw = json.loads(text)
             return cls(
@@ -328,10 +337,10 @@ class BlockedRollout:
 
 
 def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return new values for the labels whose stored Docker error may quote a secret value (I6).
+    """Return masked values for the labels that hold a Docker error which may quote a secret.
 
-    Earlier releases stored such errors unmasked in the labels of quarantines and blocked rollouts.
-    The new values have them masked.
+    No label may contain a secret value (I6). But earlier releases stored such errors unmasked, in
+    the labels of quarantines and of rollouts whose tasks could not start.
     """
     masked = {}
     for label, text in labels.items():

@@ -49,7 +49,8 @@ class UpBeforeUpdate:
     def read(cls, text: str) -> UpBeforeUpdate:
         """Parse the label ``was_up.<service id>``.
 
-        A damaged time is read as 0, so that the update counts as earlier than any outage.
+        A damaged time is read as 0, so that the update counts as older than any outage of the
+        service.
         """
         at, _, second = text.partition(" ")
         if second.isdecimal():

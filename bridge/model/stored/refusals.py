@@ -62,7 +62,7 @@ class ContentVerdict:
 
 @dataclass(frozen=True, slots=True)
 class RefusedWrite:
-    """A write that a server keeps refusing.
+    """The record of a write that Vault or the swarm keeps refusing.
 
     Attributes:
         at: When it was first refused, RFC 3339.

@@ -15,7 +15,7 @@ from bridge.errors import PARSE_ERRORS
 
 @dataclass(frozen=True, slots=True)
 class ReplacedVersion:
-    """A version that a later one replaces.
+    """A version that a rotation takes out of use, as listed in the label ``replaces``.
 
     Attributes:
         number: Its version number; None if Vault may have reused the number for another value, as

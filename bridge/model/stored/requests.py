@@ -59,7 +59,7 @@ class OperatorRequest:
         deletion: For ``rollback``: the version's ``Deletion`` that the operator was warned about.
         written_until: For ``rollback``: versions that were written to Vault up to this time are set
             aside, even if they are mirrored later; RFC 3339. None if a read of Vault has shown that
-            there are none.
+            no such version is still to be mirrored.
         newest_known: For a ``rollback`` that chose its target without reading Vault: the name of
             the newest Docker secret at that time.
         target_if_newer: For the same case: the name of the Docker secret to return to instead, if
@@ -95,14 +95,14 @@ class OperatorRequest:
 
     @property
     def without_queue(self) -> OperatorRequest:
-        """This request without the requests queued behind it."""
+        """This request alone, without the secret's other requests that wait in ``then``."""
         return replace(self, then=())
 
     alone = without_queue  # released name
 
     @property
     def next(self) -> OperatorRequest | None:
-        """The queued request that replaces this one once it is fulfilled."""
+        """The secret's next queued request, which is carried out after this request."""
         return replace(self.then[0], then=self.then[1:]) if self.then else None
 
     @property
@@ -298,9 +298,9 @@ class FileFieldsRequest:
 
 
 def requested_by_label(request: OperatorRequest | None, do: RequestCommand) -> dict[str, str]:
-    """Return the label that attributes a new Docker secret to an operator's request.
+    """Return the label that records which operator's request a new Docker secret is made for.
 
-    The result is empty unless the request comes from the command ``do``.
+    The result is empty unless ``request`` is of the command that the argument ``do`` names.
     """
     return {OPERATOR_REQUEST: request.write()} if request and request.do == do else {}
 
@@ -323,7 +323,7 @@ def pause_label(name: str = "") -> str:
 
 
 def resumed_label(name: str = "") -> str:
-    """Return the name of the label that records who lifted a pause.
+    """Return the name of the label that records who ended a pause with ``resume``.
 
     The label's value has the same format as a pause.
     """
@@ -331,7 +331,7 @@ def resumed_label(name: str = "") -> str:
 
 
 def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
-    """Return the pause that applies to a secret: the global one, or else its own."""
+    """Return the pause of all secrets if there is one, and otherwise the named secret's pause."""
     return pauses.get("") or pauses.get(name)
 
 
@@ -344,7 +344,7 @@ def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pau
     """Return all pauses, by secret name; the empty name is the global pause.
 
     Args:
-        prefix: Pass ``RESUMED`` to read who lifted former pauses.
+        prefix: Pass ``RESUMED`` to read who ended former pauses.
     """
     return {
         key.removeprefix(prefix).removeprefix("."): Pause.read(value)
@@ -430,7 +430,7 @@ class AdoptionMatch:
     alike: str | None = None
 
     def equals_version(self, identity: Identity) -> bool:
-        """Return whether the Docker secret equals this version."""
+        """Return whether the hand-made Docker secret has the bytes of this Vault version."""
         return (self.version, self.created) == (identity.version, identity.created)
 
     is_of = equals_version  # released name

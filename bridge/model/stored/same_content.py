@@ -11,8 +11,9 @@ from bridge.model.stored.secret_version import SecretVersion
 def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with the newest version's value, ignoring a final newline.
 
-    None of them may be revoked. A task may still treat the newline as a difference, so use
-    ``version_ids_with_same_bytes`` to ask whether two versions work alike.
+    The value of these versions is still current, so it must not be revoked. A program may still
+    treat the newline as a difference. So use ``version_ids_with_same_bytes`` to ask whether a
+    service works the same on two versions.
     """
     same = version_ids_with_same_bytes(newest, older)
     versions = (newest, *older)
@@ -53,6 +54,7 @@ def version_ids_with_same_bytes(newest: SecretVersion, older: Sequence[SecretVer
 
 
 def _lists_all_files_as_unchanged(newest: SecretVersion, version: SecretVersion) -> bool:
+    """Return whether the label ``unchanged`` of ``newest`` names every file of ``version``."""
     if not newest.unchanged:
         return False  # the usual case, which needs no list of files
     files = version.files
@@ -72,6 +74,7 @@ def versions_with_other_bytes(
 
 
 def _is_unchanged_since(version: SecretVersion, newest: SecretVersion) -> bool:
+    """Return whether the label ``since`` of ``newest`` shows that ``version`` has its value."""
     if newest.since is None or version.shape != newest.shape:
         return False
     first = replace(newest.identity, version=newest.since.version, created=newest.since.created)

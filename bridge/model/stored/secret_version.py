@@ -83,14 +83,15 @@ class SecretVersion:
         created: When the engine created it, seconds since the epoch.
         instance: The bridge instance that manages it.
         secret: The secret's name in the configuration.
-        good: When all services had converged and baked on it, RFC 3339; empty until then. Rules ask
-            ``is_rollout_complete`` or ``is_proved`` instead, since a good version may still be
-            unconfirmed.
-        unconfirmed: The services whose only evidence for it is exits with 0, so that it is not
-            reported as good; None without any.
+        good: When all services had converged and baked on it, RFC 3339; empty until then. Use
+            ``is_rollout_complete`` or ``is_proved`` instead of this field, since a good version may
+            still be unconfirmed.
+        unconfirmed: The services whose tasks have only exited with 0 on it, which keeps it from
+            being reported as good; None if there are none.
         unused: Since when no service or task has referred to it while a newer version is good, RFC
             3339; otherwise empty.
-        retired: The former value of ``unused``, if that was withdrawn; otherwise empty.
+        retired: When it was declared unused, if the bridge has taken that back since; otherwise
+            empty. Somebody may have revoked the value in between.
         deletion: Whether it was deleted or destroyed in Vault, as of Vault's last answer.
         allowed: The deletion that an operator accepted when rolling back to it.
         same: The id of an earlier Docker secret with equal bytes; empty if none is known.
@@ -100,9 +101,9 @@ class SecretVersion:
         records: Its rollout records, by service id.
         leased: Its credential, if it is a generation.
         shape: The rules that it was rendered with (``Content.shape``); empty if unknown.
-        remade: The copy number: how often the command ``resync`` has recreated the version.
+        remade: How often the command ``resync`` has recreated the version's Docker secret.
         adopted: When the hand-made Docker secret was adopted, RFC 3339; otherwise empty.
-        blocks: Its blocked rollouts, by service id.
+        blocks: Its rollouts whose tasks could not start, by service id.
         sealed: When Vault stopped answering during its rollout to a Vault server, by service id.
         deploys: The latest deploy that named a retired version, by service id.
         about: Ids of all services that its labels mention, including damaged labels.
@@ -127,9 +128,9 @@ class SecretVersion:
         aliased: The raw label that lists its aliases: see ``former_aliases``.
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
-        order: The sort key: the identity's order, then the copy number.
+        order: The sort key: the identity's order, then ``remade``.
         rotation: The name of the rotation to this version: see ``rotation_name``.
-        name: Its name for people.
+        name: The name under which output shows it, such as ``v7``.
         events: Pairs of its id and each of its dates that start a timer, in seconds since the
             epoch. The dates come from the clocks of the engine, Vault or another bridge: see
             ``Memory.event_time``.
@@ -216,7 +217,10 @@ class SecretVersion:
 
     @property
     def is_gone(self) -> bool:
-        """Whether no Docker secret has any of its bytes, so that no task can start on it."""
+        """Whether the version's Docker secrets and aliases were all removed.
+
+        No task can then start on the version.
+        """
         return self.removed and not self.available_files
 
     @property
@@ -249,10 +253,11 @@ class SecretVersion:
 
     @property
     def credential_keys(self) -> tuple[tuple[str, ...], ...]:
-        """Keys that identify the credential in Vault; empty once it has expired or been revoked.
+        """Keys that identify the version's credential, to find other versions that hold it too.
 
-        They name the lease and the custody token, or one password or certificate of a role.
-        Versions that share a key share a credential.
+        A leased credential has one key for its lease and one for its custody token. A static role's
+        password or a certificate has a single key. There are no keys once the credential has
+        expired or been revoked.
         """
         source, leased = self.identity.source, self.leased
         if leased is None or leased.ended:
@@ -284,17 +289,23 @@ class SecretVersion:
 
     @property
     def rolled_back(self) -> bool:
-        """Whether an operator quarantined the version for all services."""
+        """Whether an operator has rolled back from the version, and set it aside for everyone."""
         return self.is_quarantined_for_all and self.asides[""].by == QuarantineCause.OPERATOR
 
     @property
     def declared_unused(self) -> str:
-        """When the bridge declared the value safe to revoke, even if it later withdrew that."""
+        """When the bridge declared the value safe to revoke, RFC 3339; empty if it never did.
+
+        The time stays even if the bridge has taken the declaration back since.
+        """
         return self.unused or self.retired
 
     @property
     def has_any_rollout(self) -> bool:
-        """Whether any rollout is recorded, open or finished. Skipped services do not count."""
+        """Whether the version has an open or finished rollout to any service.
+
+        A service does not count if it was not updated because it already had the same content.
+        """
         return any(not record.skipped for record in self.records.values())
 
     begun = has_any_rollout  # released name
@@ -311,7 +322,10 @@ class SecretVersion:
 
     @property
     def blocked(self) -> bool:
-        """Whether a rollout of the version was blocked, even if it is being retried."""
+        """Whether any rollout of the version could not start its tasks, as for lack of a node.
+
+        This stays true while that rollout is being retried.
+        """
         return bool(self.blocks)
 
     @property
@@ -327,7 +341,7 @@ class SecretVersion:
 
     @property
     def is_rollout_complete(self) -> bool:
-        """Whether the version is labelled good, so that other services and aliases may get it.
+        """Whether the version is labelled good, so that further services and its alias may get it.
 
         Former credentials may then be retired too. This does not show that the value works, since a
         service of unknown kind may only have exited with 0: see ``is_proved``.
@@ -336,29 +350,34 @@ class SecretVersion:
 
     @property
     def is_proved(self) -> bool:
-        """Whether all its services have shown that they work on the version, now or earlier."""
+        """Whether the version is confirmed: all its services have shown that they work on it.
+
+        This stays true if a service is found to be of unknown kind only afterwards.
+        """
         return bool(self.confirmed)
 
     @property
     def counts_as_working(self) -> bool:
-        """Whether the bridge takes the version's value to have worked in its services.
+        """Whether the bridge assumes that the version's value has worked in its services.
 
         The version then counts as a former value, which may be revoked or rolled back to.
 
-        A proved version counts. A good but unconfirmed version usually does not, since it may hold
-        the new password together with a wrong host. That cannot be so for the first value, which
-        replaced none, nor for a credential that Vault has issued, so those count once they are
-        good.
+        A confirmed version counts. A version that is good but unconfirmed does not, since it may
+        hold the new password together with a wrong host. Two kinds of version cannot have that
+        fault, and count as soon as they are good:
+
+        - a secret's first value, which replaced no other value;
+        - a credential that Vault has issued.
         """
         is_first = not (self.replaces or (self.since and self.since.rotated))
         return self.is_proved or (self.is_rollout_complete and (is_first or bool(self.leased)))
 
     @property
     def counts_as_working_anywhere(self) -> bool:
-        """Whether the version's value is taken to have worked in at least one service.
+        """Whether the bridge assumes that the version's value has worked in at least one service.
 
-        That is so if it ``counts_as_working`` in all of them, or if one service has baked on it.
-        The second case does not count while the version is unconfirmed.
+        That is so if ``counts_as_working`` is true. It is also so if a service has baked on the
+        version, unless the version is labelled ``unconfirmed``.
         """
         return self.counts_as_working or (self.baked_anywhere and not self.unconfirmed)
 
@@ -371,10 +390,10 @@ class SecretVersion:
 
     @property
     def confirmed(self) -> str:
-        """When the version became good, RFC 3339, as reports show it.
+        """When the version became good, RFC 3339; empty unless it is also confirmed.
 
-        Empty while a service of unknown kind has yet to show that it works on the version, unless
-        the version was already reported as good before that doubt arose.
+        A version is unconfirmed while a service of unknown kind has yet to show that it works on
+        it. But a version that was already reported as good keeps its time.
         """
         is_withheld = self.unconfirmed and not self.unconfirmed.was_confirmed
         return "" if is_withheld else self.good
@@ -409,13 +428,13 @@ class SecretVersion:
     ours_since = managed_since  # released name
 
     def made_before(self, other: SecretVersion) -> bool:
-        """Return whether Vault created this version before another, regardless of numbers."""
+        """Return whether Vault created this version before ``other``, by time and not by number."""
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
 
     def as_replaced_version(self, new: Identity) -> ReplacedVersion:
-        """Return the record that the later version ``new`` takes this version out of use.
+        """Return this version as an entry for the label ``replaces`` of the later version ``new``.
 
-        It is stored in the label ``replaces`` of the later version.
+        That label lists the versions which the rotation to ``new`` takes out of use.
         """
         old = self.identity
         same_life = (old.source, old.path_created) == (new.source, new.path_created)
@@ -434,20 +453,26 @@ class SecretVersion:
         }
 
     def is_quarantined_for(self, service_id: str, *causes: QuarantineCause) -> bool:
-        """Return whether the version is quarantined for a service, optionally for these causes."""
+        """Return whether the version is quarantined for a service.
+
+        If ``causes`` are given, only a quarantine with one of those causes counts.
+        """
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
     def awaits_retry_for_verdict(self, service_id: str) -> bool:
-        """Return whether a service failed both with and without the version, so a retry follows."""
+        """Return whether the version is to be tried again on a service, to find what is to blame.
+
+        That is so if the service has failed both on this version and on its former version.
+        """
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and self.is_retried_despite(quarantine)
 
     def is_retried_despite(self, quarantine: Quarantine) -> bool:
         """Return whether the version would be rolled out again in spite of this quarantine.
 
-        That is so if the service has also failed without the version. A generation is retried only
-        if some service has baked on it. The quarantine may be stored or only planned.
+        That is so if the service has failed on its former version too. A generation is retried only
+        if some service has baked on it. The quarantine need not be stored in a label yet.
         """
         if not quarantine.is_undecided:
             return False
@@ -473,7 +498,10 @@ class SecretVersion:
         return self.open_record(service_id) is not None
 
     def do_deploys_keep_replacing_tasks(self, service_id: str) -> bool:
-        """Return whether deploys keep replacing this rollout's tasks before any of them is up."""
+        """Return whether repeated deploys replace a service's new tasks before any of them is up.
+
+        Only an open rollout of this version counts.
+        """
         record = self.open_record(service_id)
         return record is not None and record.starts_in_vain
 
@@ -489,7 +517,10 @@ class SecretVersion:
         return parse_seconds(record.done) if record and record.done else None
 
     def baseline_ids(self, service_id: str) -> frozenset[str] | None:
-        """Return the ids that a service's rollout would roll back to; None without a rollout."""
+        """Return the ids of the Docker secrets that a service had before its rollout.
+
+        Return None if this version has no rollout record for the service.
+        """
         record = self.records.get(service_id)
         return record.baseline_ids if record else None
 
@@ -516,7 +547,10 @@ class SecretVersion:
     untried = record_if_no_task_ran_and_not_good  # released name
 
     def is_untried_by(self, service_id: str) -> bool:
-        """Return whether a job or a service scaled to 0 got the version, which is not good yet."""
+        """Return whether a service got the version without running a task, and it is not good yet.
+
+        That happens to a job, and to a service that is scaled to 0.
+        """
         return self.record_if_no_task_ran_and_not_good(service_id) is not None
 
     def record_of_rollout_without_tasks(self, service_id: str) -> RollRecord | None:
@@ -531,20 +565,22 @@ class SecretVersion:
     never_run_by = record_of_rollout_without_tasks  # released name
 
     def came_without_rollout(self, service_id: str) -> bool:
-        """Return whether no rollout has tested the version on a service that has it.
+        """Return whether a service got the version without any rollout watching its tasks.
 
         Either a deploy gave the service the version, or the rollout started no task, as for a job.
+        Call this only for a service that has the version.
         """
         record = self.records.get(service_id)
         return record is None or record.untried
 
     def is_proved_for(self, service_id: str) -> bool:
-        """Return whether the version is taken to work, so a failure is blamed on the service.
+        """Return whether the version is assumed to work, so a failure is blamed on the service.
 
-        That is so if its value ``counts_as_working``. It is also so in this case: an operator
-        rolled back from v2 to v1, v1 failed, and the service is now returning to v2, on which it
-        was healthy before. No other rollback goes to a version that is quarantined for all
-        services.
+        That is so if ``counts_as_working`` is true.
+
+        It is also so while the service rolls back to this version although the version is
+        quarantined for all services. That happens in only one way: an operator rolled back from v2
+        to v1, v1 failed, and the service is now returning to v2, on which it was healthy before.
         """
         record = self.open_record(service_id)
         return self.counts_as_working or bool(
@@ -552,7 +588,10 @@ class SecretVersion:
         )
 
     def is_baked_or_never_failed(self, service_id: str) -> bool:
-        """Return whether this service has baked on the version, or the version has not failed."""
+        """Return whether this service has baked on the version, or no service has failed on it.
+
+        See ``has_failed`` for how long a failure counts.
+        """
         return self.has_baked(service_id) or not self.has_failed
 
     is_sound_for = is_baked_or_never_failed  # released name
@@ -560,13 +599,16 @@ class SecretVersion:
     def has_baked(self, service_id: str) -> bool:
         """Return whether a service's tasks have baked on this version.
 
-        A later rollout to the same version replaces the record, but carries this fact over.
+        This stays true if the service is later rolled to the same version again.
         """
         record = self.records.get(service_id)
         return record is not None and (record.baked or bool(record.done and not record.untried))
 
     def quarantine_for(self, service_id: str) -> Quarantine | None:
-        """Return the quarantine that applies to a service: the one for all, or else its own."""
+        """Return the quarantine that keeps this version from a service; None if there is none.
+
+        A quarantine for all services takes precedence over a quarantine for this service alone.
+        """
         if not self.asides:
             return None
         return self.asides.get("") or self.asides.get(service_id)
@@ -574,9 +616,9 @@ class SecretVersion:
     aside_for = quarantine_for  # released name
 
     def blocked_rollout_to(self, service_id: str) -> BlockedRollout | None:
-        """Return the record that the rollout to a service is blocked (``BlockedRollout``).
+        """Return the record that a service's tasks could not start in this version's rollout.
 
-        Return None if it is not blocked, or is being retried.
+        Return None if there is no such record, or if the rollout is being retried.
         """
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
@@ -584,7 +626,7 @@ class SecretVersion:
     block_for = blocked_rollout_to  # released name
 
     def is_blocked_for(self, service_id: str) -> bool:
-        """Return whether the rollout to a service is blocked and no retry is in progress."""
+        """Return whether a service's rollout could not start its tasks, and awaits a retry."""
         return self.blocked_rollout_to(service_id) is not None
 
     def is_blocked_by_short_run(self, service_id: str) -> bool:
@@ -596,10 +638,10 @@ class SecretVersion:
         return block is not None and block.short_run
 
     def failed_or_blocked_at(self, service_id: str) -> str | None:
-        """Return when the rollout to a service failed or was blocked, RFC 3339.
+        """Return when the rollout to a service failed or could not start its tasks, RFC 3339.
 
-        Return None if neither happened, after the command ``retry``, and while a blocked rollout is
-        being retried.
+        Return None if neither happened. Also return None after the command ``retry``, and while the
+        bridge retries a rollout whose tasks could not start.
         """
         quarantine = self.quarantine_for(service_id)
         if quarantine and quarantine.by in FAILURE_CAUSES:
@@ -624,9 +666,10 @@ class SecretVersion:
     unproven_record = record_of_unproved_rollout  # released name
 
     def pending_request_for(self, service_id: str) -> OperatorRequest | None:
-        """Return the operator's request on this version, if a service has yet to follow it.
+        """Return the operator's request that moves a service to or from this version, if pending.
 
-        A service has followed the request once it has finished a later rollout to this version.
+        The request is no longer pending for a service that has finished a rollout to this version
+        since the request was made.
         """
         record, request = self.records.get(service_id), self.asked
         followed = record and request and parse_seconds(record.done) > parse_seconds(request.at)
@@ -645,10 +688,13 @@ class SecretVersion:
         return self.asked is not None and (self.asked.do, self.asked.at) == (request.do, request.at)
 
     def without_removed_services(self, services: Collection[str]) -> SecretVersion:
-        """Return the version without the quarantines, records and blocks of removed services.
+        """Return the version without its rollout records and quarantines for removed services.
 
-        A failure still counts after its service is removed, unless the version is good (I15). A
-        suspect cannot be tried alone on a removed service, so it counts as failed.
+        The records of their rollouts that could not start tasks are dropped too.
+
+        A quarantine for a failure stays unless the version is good, since a value that has failed
+        must not be rolled out to other services (I15). A suspect's quarantine then becomes a
+        failure, since the version cannot be tried alone on a removed service.
 
         Args:
             services: Ids of the existing services.
@@ -712,7 +758,7 @@ by_order = attrgetter("order")
 
 
 def quarantines_in(labels: Mapping[str, str]) -> dict[str, Quarantine]:
-    """Return the quarantines by service id; the empty id is for all services."""
+    """Parse the quarantines in a version's labels, by service id; "" stands for all services."""
     return {
         key.removeprefix(QUARANTINE).removeprefix("."): Quarantine.read(value)
         for key, value in labels.items()

@@ -12,7 +12,8 @@ from bridge.errors import PARSE_ERRORS
 class StaleDeploy:
     """A deploy that gave a service a retired version of a secret, or removed the secret from it.
 
-    The label is on the newest version, since the retired version may be pruned at once.
+    This record is stored in a label of the secret's newest version, since the retired version may
+    be pruned at once.
 
     Attributes:
         named: Name of the retired Docker secret; empty if the deploy took the file away.

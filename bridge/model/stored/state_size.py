@@ -35,12 +35,14 @@ def shortened(text: str, limit: int) -> str:
 
 
 def fit_labels_to_limit(before: Mapping[str, str], wanted: dict[str, str]) -> dict[str, str]:
-    """Return the state config's labels to write, dropping or shortening some to fit the limit.
+    """Return the state config's labels to write, dropping or shortening some if they are too large.
 
-    A write that adds no bytes always passes.
+    Swarm limits the size of a config. If ``wanted`` is no larger than ``before``, it is always
+    returned unchanged.
 
     Raises:
-        StateFull: The write would exceed the limit for its kind of label, and cannot be reduced.
+        StateConfigFull: The write would exceed the limit for its kind of label, and cannot be
+            reduced.
     """
     size = _total_size(wanted)
     if size <= MAX_BYTES_FOR_REFUSALS or size <= _total_size(before):
@@ -84,7 +86,11 @@ def _shrink_labels_to_fit(
 
 
 def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | None]]:
-    """Yield edits that save space, least harmful first. No edit cancels a pause or a request."""
+    """Yield ways to shrink the state config's labels, least harmful first.
+
+    Each is a label's name with a shorter value, or with None to remove the label. No edit cancels a
+    pause or a request.
+    """
     own = sorted((key for key in labels if key.startswith(PREFIX)), key=lambda k: -len(labels[k]))
     derivable = (REFUSED_WRITE, REFUSED, COPY)  # the bridge can derive these again
     yield from ((key, None) for key in own if key.startswith(derivable))
@@ -95,7 +101,7 @@ def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | 
 
 
 def _with_short_reason(value: str, limit: int) -> str:
-    """Return a label's value with its reason shortened, if it has one."""
+    """Return a stored request or pause with the operator's reason cut to ``limit`` characters."""
     try:
         raw = json.loads(value)
         raw["why"] = shortened(raw["why"], limit)

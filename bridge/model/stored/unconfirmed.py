@@ -13,7 +13,7 @@ from bridge.errors import PARSE_ERRORS
 
 @dataclass(frozen=True, slots=True)
 class UnconfirmedServices:
-    """The services whose only evidence for a version is that their tasks exit with 0.
+    """The services whose tasks have only exited with 0 on a version, which does not confirm it.
 
     Attributes:
         services: Their names. Unlike an id, a name outlasts ``docker stack rm`` and a deploy.

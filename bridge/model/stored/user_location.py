@@ -31,7 +31,7 @@ class UserLocation:
 
     @property
     def drops_in_wrong_database(self) -> bool:
-        """Whether the role drops users in another database than the one where it creates them."""
+        """Whether a MongoDB role creates its users in one database, but drops them in another."""
         return self.created_in != self.dropped_in
 
     @property

@@ -21,13 +21,13 @@ READ = f"{PREFIX}read."
 
 @dataclass(frozen=True, slots=True)
 class VaultReadAnswer:
-    """The metadata of KV paths, which was read from Vault after a command asked for it.
+    """The leader's answer to a command that asked it to read KV paths: the paths' metadata.
 
     Attributes:
         error: Why a requested path is absent from ``documents``.
         began: When the read began, in seconds since the epoch by the leader's clock; 0 if none did.
-        is_unchanged: For a read of one secret: whether all its writes that are not mirrored yet
-            have the bytes of the version in use.
+        is_unchanged: For a read of one secret: whether every Vault version that is not mirrored yet
+            has the same bytes as the version in use.
     """
 
     documents: Mapping[Source, KvDocument] = field(default_factory=dict)
@@ -38,7 +38,7 @@ class VaultReadAnswer:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class VaultRead:
-    """A command's request that the leader read some secrets' Vault paths, with the answer.
+    """A command's request for the leader to read some secrets' Vault paths, and the answer.
 
     Attributes:
         secrets: The names of the secrets whose paths to read. It cannot name any other path.

@@ -37,9 +37,10 @@ class RequestResult(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestAnswer:
-    """The bridge's answer to one request, which is one version of the path ``vault.requests``.
+    """The bridge's answer to a request that an operator wrote to the path ``vault.requests``.
 
-    The answer never quotes a field that the bridge did not understand.
+    Each version of that path is one request. The answer never quotes a field that the bridge did
+    not understand.
 
     Attributes:
         version, created: The version's number and Vault's ``created_time``.
@@ -65,12 +66,12 @@ class RequestAnswer:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestLog:
-    """The record of how far an instance has answered the requests in ``vault.requests``.
+    """The stored answers to the requests that operators wrote to the path ``vault.requests``.
 
     Attributes:
         path: The path that is followed; empty while ``vault.requests`` is off.
-        after: A time on Vault's clock up to which everything is answered; empty until the path was
-            first read. It only rises, so a restore of Vault brings no request back.
+        after: A time on Vault's clock up to which all requests are answered; empty until the path
+            was first read. It never decreases, so a restore of Vault does not repeat a request.
         path_created: The path's ``created_time`` when the last answer was given.
         answers: The latest answers, and recent ones that are not ``done``; oldest first.
         problem: Why Vault refuses to let the bridge read the path; empty if it does not.
@@ -85,7 +86,7 @@ class RequestLog:
     read_from: str | None = field(default=None, repr=False, compare=False)
 
     def with_answer(self, answer: RequestAnswer, path_created: str) -> RequestLog:
-        """Return the log after one more answer."""
+        """Return a copy of the log with this answer added, and old answers dropped."""
         return replace(
             self,
             after=max(self.after, answer.created or self.after, key=parse_nanoseconds),

@@ -61,7 +61,7 @@ class AllowedReferenceChanges:
 
     @cached_property
     def replaceable_references(self) -> list[Reference]:
-        """The present references that a version may replace."""
+        """The service's secret references that the bridge may replace with a version."""
         names = {self.secret.name}
         # The files of a renamed secret are one version, and leave together.
         names.update(
@@ -87,7 +87,7 @@ class AllowedReferenceChanges:
     recorded = property(lambda self: self.restorable_references)  # released name
 
     def may_get(self, reference: Reference) -> bool:
-        """Return whether the service may get a reference that it does not have."""
+        """Return whether the bridge may add this secret reference to the service."""
         if reference in self.restorable_references:
             return True
         return (
@@ -116,9 +116,12 @@ class AllowedReferenceChanges:
     def _may_be_replaced_by_a_version(self, reference: Reference) -> bool:
         """Return whether a version of the secret may replace the Docker secret in this reference.
 
-        The configuration or a granted label must give the service the secret. The Docker secret
-        must then have a name that the configuration accepts as a hand-made version, or be one of
-        this instance's at a configured target, as after a rename.
+        The service must be listed for the secret, or be allowed to request it by label. In
+        addition, one of these must hold:
+
+        - The Docker secret has a name that the configuration accepts for a hand-made version.
+        - It belongs to this instance and is mounted at a configured target, as after the secret was
+          renamed.
         """
         if (
             not self.files
@@ -158,7 +161,7 @@ def forbidden_change(
 ) -> str | None:
     """Describe the first change of a service's secret references that is not allowed, if any.
 
-    The references must hold the engine's own Docker secret ids, not mapped to version ids.
+    Pass the references with the ids that the engine has, not the ids from ``with_version_ids``.
     """
     added = [reference for reference in after if reference not in before]
     for reference in added:

@@ -55,9 +55,10 @@ def with_version_ids(view: SwarmView) -> SwarmView:
 
 
 def with_adopted_aliases(view: SwarmView) -> SwarmView:
-    """Return the view with each reference to an alias noting which of the secret's files it holds.
+    """Return the view with ``Reference.file`` set on each service's references to aliases.
 
-    ``with_version_ids`` has done that already, but not for aliases that were adopted after it ran.
+    ``file`` says which of the secret's ``files`` the alias holds. ``with_version_ids`` sets it too,
+    but cannot for aliases that were adopted after it ran.
     """
     services = []
     for service in view.services:
@@ -118,6 +119,7 @@ class _VersionResolver:
         self._cache: dict[tuple[str, frozenset[str]], dict[str, str]] = {}
 
     def service(self, service: Service) -> Service:
+        """Return the service with version ids in place of its Docker secret ids."""
         versions, previous = (
             self._version_ids_by_docker_id(service.id, service.secret_ids),
             service.previous,
@@ -137,6 +139,7 @@ class _VersionResolver:
         )
 
     def task(self, task: Task) -> Task:
+        """Return the task with version ids in place of its Docker secret ids."""
         ids = frozenset(self._version_ids_by_docker_id(task.service_id, task.secret_ids).values())
         return task if ids == task.secret_ids else replace(task, secret_ids=ids)
 
@@ -148,6 +151,7 @@ class _VersionResolver:
         )
 
     def ids_kept_instead_of_newer_version(self) -> Iterator[str]:
+        """Yield the ids of older Docker secrets that count as a newer version with equal bytes."""
         view = self._view
         uses = {(service.id, service.secret_ids) for service in view.services}
         uses |= {(task.service_id, task.secret_ids) for task in view.tasks if task.unfinished}
@@ -194,11 +198,13 @@ class _VersionResolver:
     def _newest_equivalent_version(
         self, service_id: str, secret: tuple[str, str], ids: Sequence[str]
     ) -> SecretVersion | None:
-        """Return the newest version whose content equals the Docker secrets that a service has.
+        """Return the newest version with the same bytes as the Docker secrets that a service has.
 
-        That version's ``unchanged`` label lists them as having its content, so the service needs no
+        That version's label ``unchanged`` lists these Docker secrets, so the service needs no
         update. A version does not count if it is quarantined for the service, or being rolled out
-        to it. The result is None if there is no such version, or if the service is not known to
+        to it.
+
+        Return None if there is no such version. Also return None if the service is not known to
         work on the Docker secrets that it has.
         """
         own = (
@@ -215,7 +221,10 @@ class _VersionResolver:
 
 
 def _aliases_with_version_and_file(view: SwarmView) -> Iterator[tuple[str, SecretVersion, str]]:
-    """Yield the id, version and file of each alias, even of removed ones that tasks may have."""
+    """Yield each alias's id, with the version and the file that the alias holds.
+
+    Aliases that a switch has removed are included, since running tasks may still have them.
+    """
     # Several versions with equal bytes may list one alias. The newest is yielded last, and wins.
     for version in sorted(view.versions, key=lambda version: version.created):
         for alias_id, file in version.former_aliases.items():
@@ -233,10 +242,10 @@ def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
 
 
 def _may_count_as_having(version: SecretVersion, service_id: str) -> bool:
-    """Return whether a service that has the same content may be treated as having this version.
+    """Return whether a service whose files have this version's bytes counts as having it.
 
-    It may not if the version is quarantined, or is being rolled out: old and new tasks must then
-    remain distinguishable.
+    It does not count while the version is quarantined for it, or is being rolled out to it. The
+    service's old and new tasks must then remain distinguishable.
     """
     record = version.open_record(service_id)
     rolled_out = record is not None and not (record.back or version.id in record.baseline_ids)

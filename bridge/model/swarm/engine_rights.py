@@ -35,7 +35,7 @@ _PARTS = {"id": "[a-z0-9]{25}", "image": r"(?!.*\.\.)(%(2F|3A|40)|[A-Za-z0-9._-]
 
 @dataclass(frozen=True, slots=True)
 class PermittedEngineCall:
-    """One permitted call of the Engine API.
+    """One call of the Docker Engine API that the bridge needs, and that the guard lets through.
 
     Attributes:
         path: The path without the API version. ``{id}`` and ``{image}`` are parameters.
@@ -64,8 +64,8 @@ class PermittedEngineCall:
     def pattern(self) -> str:
         """Return a regular expression that matches the whole path and query.
 
-        The query is matched in full, because with a repeated or differently encoded name the engine
-        might use another value than the one that a proxy checked.
+        The query is matched in full. If a parameter could be repeated or encoded differently, a
+        proxy might check one value while the engine uses another.
         """
         prefix = f"({VERSION_PREFIX})?" if self.path == VERSION.path else VERSION_PREFIX
         query = rf"\?{self.query}" if self.query else ""

@@ -64,10 +64,11 @@ _READERS: Mapping[str, Callable[[str], Any]] = {
 
 
 def secret_request_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the values of the labels by which a service requests secrets, by secret name.
+    """Return the values of a service's labels ``vault-bridge.<name>``, by secret name.
 
-    A label named just ``vault-bridge.`` is returned under that full name, which no secret can have.
-    Removing the prefix would leave the empty name, which elsewhere means all secrets.
+    A service requests a secret with such a label. A label named just ``vault-bridge.`` is returned
+    under that full name, which no secret can have. Removing the prefix would leave the empty name,
+    which elsewhere means all secrets.
     """
     return {
         label.removeprefix(PREFIX) or label: value

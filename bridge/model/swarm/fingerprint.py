@@ -12,10 +12,10 @@ FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Fra
 
 
 def fingerprint(spec: Mapping[str, Any]) -> str:
-    """Return the fingerprint of a Spec's TaskTemplate, the only part whose change restarts tasks.
+    """Return a hash of a Spec's TaskTemplate, the only part whose change restarts tasks.
 
-    If tasks are never restarted, the fingerprint includes the replica count: an update planned for
-    an idle service must not restart a run that a scheduler has started since.
+    With the restart condition ``none``, the hash includes the replica count. A scheduler such as
+    swarm-cronjob may start a run after an update was planned, and the update must not restart it.
     """
     template = spec.get("TaskTemplate")
     if template and FINGERPRINT in template:
@@ -26,9 +26,9 @@ def fingerprint(spec: Mapping[str, Any]) -> str:
 
 
 def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
-    """Return the template hash: the fingerprint of a TaskTemplate without its secrets.
+    """Return a hash of a Spec's TaskTemplate without its secret references.
 
-    The bridge's own rollouts leave it unchanged.
+    Other modules call this the *template hash*. The bridge's own rollouts leave it unchanged.
     """
     template = dict(spec.get("TaskTemplate") or {})
     if TEMPLATE_HASH_KEY in template:
@@ -39,10 +39,10 @@ def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
 
 
 def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
-    """Return the template hash without the counter of ``--force``, which only restarts tasks.
+    """Return a hash of a TaskTemplate without its secrets and its ``ForceUpdate`` counter.
 
-    A guard of release 0.6.0 or older supplies only the hash with that counter, which is then
-    returned instead.
+    ``docker service update --force`` raises that counter only to restart tasks. A guard of release
+    0.6.0 or older supplies only the hash with the counter, which is then returned instead.
     """
     template = dict(spec.get("TaskTemplate") or {})
     if UNFORCED_TEMPLATE_HASH_KEY in template:
@@ -77,7 +77,7 @@ def service_settings_hash(spec: Mapping[str, Any]) -> str:
 
 
 def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
-    """Return the fingerprint of the scheduler's inputs: nodes, their states and resources."""
+    """Return a hash of the nodes with their states and resources, on which placement depends."""
     summaries = [
         [
             node.get("ID"),
@@ -92,7 +92,7 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
 
 
 def _nested_object(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    """Return a nested object of a node; an empty dict if the value is missing or no map."""
+    """Return ``node[key]`` of a swarm node's JSON; an empty dict if it is missing or no dict."""
     part = node.get(key)
     return part if isinstance(part, dict) else {}
 

@@ -13,10 +13,11 @@ _WANTED_STATES = frozenset(("ready", "running"))
 
 
 def with_finish_times_corrected(tasks: Sequence[Task]) -> list[Task]:
-    """Return the tasks, with each exit or failure dated no later than the next task's creation.
+    """Return the tasks, correcting end times that a restart of the engine has moved forward.
 
-    An engine that restarts reports its finished tasks again, with the present time. A task that
-    Swarm stopped keeps its time, since an update creates the successor before it stops the task.
+    An engine that restarts reports its finished tasks again, with the present time. So a task that
+    exited or failed is dated no later than the creation of its successor. A task that Swarm stopped
+    keeps its time, since an update creates the successor before it stops the task.
     """
     finished = [task for task in tasks if _exited_or_failed(task)]
     if not finished:
@@ -78,11 +79,12 @@ def _have_completed(latest: Iterable[Task]) -> bool:
 def with_global_task_counts(
     services: Sequence[Service | None], tasks: Iterable[Task]
 ) -> list[Service | None]:
-    """Return the services, with each global service's desired tasks recounted from its tasks.
+    """Return the services, with ``desired_tasks`` corrected for global services that crash.
 
-    The engine counts only the tasks that it currently wants running. That leaves out a node after a
-    crash, for ``RestartPolicy.Delay``, and after ``MaxAttempts`` forever. A service that crashes on
-    every node would seem to be scaled to 0.
+    The engine counts only the tasks that it currently wants running. After a crash it leaves the
+    node out during ``RestartPolicy.Delay``, and for good after ``MaxAttempts``. A service that
+    crashes on every node would then seem to be scaled to 0. So the nodes are counted from the
+    tasks.
     """
     global_services = {s.id: s for s in services if s and s.kind == ServiceMode.GLOBAL}
     global_tasks = [task for task in tasks if task.service_id in global_services]

@@ -17,11 +17,11 @@ TIMINGS = ("Interval", "Timeout", "Retries")
 
 
 def time_to_fail(container: Mapping[str, Any]) -> float:
-    """Return the most seconds for which a task stays ``running`` after its last good probe.
+    """Return the longest time, in seconds, that a health check needs to stop a broken task.
 
-    Each probe may hang until its timeout, for example while it waits for a database. The start
-    period does not count, since it ends with the first good probe. The result is 0 without a health
-    check.
+    The time counts from the last probe that passed. Each later probe may hang until its timeout,
+    for example while it waits for a database. The start period does not count, since it ends when a
+    probe first passes. The result is 0 without a health check.
 
     Args:
         container: A ``ContainerSpec``. Timings without a test apply to the image's test.

@@ -47,17 +47,20 @@ _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
 
 
 def secret_key(name: str) -> Key:
-    """Return the key by which the index of linked objects knows a configured secret."""
+    """Return the key that stands for a configured secret in ``LinkIndex`` and its groups."""
     return _SECRET, name
 
 
 def service_key(name: str) -> Key:
-    """Return the key by which the index of linked objects knows a service, existing or not."""
+    """Return the key that stands for a service's name in ``LinkIndex`` and its groups.
+
+    The service need not exist.
+    """
     return _SERVICE, name
 
 
 def docker_name_key(name: str) -> Key:
-    """Return the key by which the index of linked objects knows a Docker secret's name.
+    """Return the key that stands for a Docker secret's name in ``LinkIndex`` and its groups.
 
     The key omits ``_vN``, so that all versions share it.
     """
@@ -65,7 +68,7 @@ def docker_name_key(name: str) -> Key:
 
 
 def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
-    """Return the keys that were added or removed, or have another value."""
+    """Compare two mappings; return the keys that were added, removed or given another value."""
     if before is after:
         return []
     if list(before) == list(after):
@@ -79,9 +82,10 @@ def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
 
 @dataclass(frozen=True, slots=True)
 class LinkedObjects:
-    """A group of linked services, Docker secrets and configured secrets, given by their keys.
+    """A group of services and the secrets that they use, which is decided apart from all others.
 
-    The keys may include those of objects that were removed.
+    Objects are *linked* if one mentions the other, as a service mentions the Docker secrets that it
+    mounts. The group is given by their keys, which may include those of removed objects.
 
     Attributes:
         shared: The keys of the secrets that services outside the group use too. Those services are
@@ -97,26 +101,26 @@ class LinkedObjects:
 
     @property
     def ids(self) -> set[str]:
-        """Ids of the linked services and Docker secrets, and of tasks on nodes that are down."""
+        """Ids of the group's services and Docker secrets, and of its tasks on down nodes."""
         return {key for key in self.keys | self.shared if isinstance(key, str)}
 
     @property
     def secrets(self) -> set[str]:
-        """The names of the linked secrets, whether or not they are in the configuration."""
+        """The names of the group's secrets, whether or not they are in the configuration."""
         return _names_in_keys(_SECRET, self.keys | self.shared)
 
     @property
     def shared_secrets(self) -> set[str]:
-        """The names of the secrets whose other services were left out of this group."""
+        """The names of the group's secrets that services outside the group use too."""
         return _names_in_keys(_SECRET, self.shared)
 
     @property
     def services(self) -> set[str]:
-        """The names of the linked services, whether or not they exist."""
+        """The names of the group's services, whether or not they exist."""
         return _names_in_keys(_SERVICE, self.keys)
 
     def view_of(self, swarm: SwarmView) -> SwarmView:
-        """Return a view of the swarm with only these linked services, tasks and Docker secrets."""
+        """Return a view of the swarm with only the group's services, tasks and Docker secrets."""
         ids, unclear = self.ids, swarm.unclear
         if self.shared_secrets:
             # A shared secret's labels name services outside the group, which must not seem removed.
@@ -136,7 +140,7 @@ def _names_in_keys(kind: str, keys: Iterable[Key]) -> set[str]:
 
 
 class _GraphNode(NamedTuple):
-    """One object in the graph of links: a service, Docker secret or configured secret.
+    """A service, Docker secret or configured secret, with the keys of the objects it mentions.
 
     Attributes:
         keys: The object's keys; the first identifies the object itself.
@@ -159,7 +163,10 @@ class _GraphNode(NamedTuple):
 
 
 class LinkIndex:
-    """An index of which services and secrets are linked, updated with each view of the swarm."""
+    """An index of which services use which secrets, to find the group that a change affects.
+
+    It is updated with each view of the swarm.
+    """
 
     def __init__(self) -> None:
         self._swarm = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
@@ -169,7 +176,7 @@ class LinkIndex:
         self._holders: dict[Key, list[_GraphNode]] = {}
 
     def index_swarm(self, swarm: SwarmView) -> set[Key]:
-        """Index a view; return the keys of the objects that changed since the previous view."""
+        """Update the index to a new view of the swarm; return the keys of the changed objects."""
         before = self._swarm
         changed: set[Key] = set()
         if swarm.secrets != before.secrets:
@@ -219,12 +226,12 @@ class LinkIndex:
         return changed
 
     def group_of(self, keys: Iterable[Key], at_rest: AtRest | None = None) -> LinkedObjects:
-        """Return all objects that are linked to any of the keys.
+        """Return the group of services and secrets that a change to these objects can affect.
 
         Args:
-            at_rest: Called with the name of each secret that has at least ``MANY_SERVICES``
-                services, and is reached only through one of them. If it returns True, the secret's
-                other services are left out of the result.
+            at_rest: Says, given a secret's name, whether the secret's other services may be left
+                out of the group. It is asked only about a secret that has at least
+                ``MANY_SERVICES`` services, and is in the group only because one of them is.
         """
         followed: set[Key] = set()
         shared: set[Key] = set()
@@ -260,16 +267,18 @@ class LinkIndex:
     def _keys_if_services_can_be_left_out(
         self, secret: Key, at_rest: AtRest | None, linking: set[Key]
     ) -> set[Key]:
-        """Return a secret's keys if its other services can be left out of a group; else no keys.
+        """Return a secret's keys if a group may have the secret without all of its services.
 
-        They can if no bridge manages the secret, or any object that shares a key with it. They also
-        can if many services use it, and ``at_rest`` returns True for it and for each secret that is
-        linked to it other than by a service.
+        Otherwise return an empty set. The services may be left out in two cases:
+
+        - No bridge manages the secret, or any object that shares a key with it.
+        - Many services use the secret, and ``at_rest`` returns True for it and for each secret from
+          ``_keys_linked_without_services``.
 
         Args:
-            linking: A cache of the keys whose services cannot be left out, to which this call adds.
-                All secrets of one Vault path have the same answer, and finding it takes a visit to
-                each.
+            linking: A cache of the keys whose services cannot be left out; this call adds to it.
+                All secrets of one Vault path have the same answer, and finding it means visiting
+                them all.
         """
         if not self._is_linked_to_managed(secret):
             return {secret}  # all services may share a certificate that no bridge manages
@@ -283,9 +292,10 @@ class LinkIndex:
         return set()
 
     def _keys_linked_without_services(self, secret: Key) -> tuple[set[Key], int]:
-        """Return the keys that are linked to a secret other than by a service, as by a Vault path.
+        """Return the keys of a secret and of the secrets tied to it, as by a common Vault path.
 
-        The second result is the largest number of services that any one of these keys has.
+        Secrets that only have a service in common do not count. The second result is the largest
+        number of services that any one of these keys has.
         """
         keys: set[Key] = set()
         most_users = 0
@@ -307,9 +317,10 @@ class LinkIndex:
         return LinkedObjects(frozenset(self._holders))
 
     def _is_linked_to_managed(self, secret_id: Key) -> bool:
-        """Return whether a Docker secret is managed, or a managed object shares one of its keys.
+        """Return whether a Docker secret matters to a bridge, even if it has been removed.
 
-        The Docker secret may have been removed.
+        It does if it has a bridge's labels. It also does if a configured secret or a bridge's
+        Docker secret shares a key with it, such as its id or name.
         """
         node = self._nodes.get(secret_id)
         if node and node.is_managed:
@@ -318,9 +329,9 @@ class LinkIndex:
         return any(holder.is_managed for key in keys for holder in self._holders.get(key, ()))
 
     def _replace_node(self, own_key: Key, node: _GraphNode | None) -> set[Key]:
-        """Replace an object in the graph of links, or remove it if ``node`` is None.
+        """Replace a service or secret in the index, or remove it if ``node`` is None.
 
-        Return the keys from which all objects that the change may affect can be found.
+        Return the keys to pass to ``group_of``, to find all objects that the change may affect.
         """
         changed: set[Key] = {own_key}
         former = self._nodes.pop(own_key, None)
@@ -347,7 +358,7 @@ def _dropped_secret_ids(former: _GraphNode, node: _GraphNode | None) -> set[str]
 
 
 def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _GraphNode:
-    """Return the graph node of a service, or of the tasks that a removed service has left."""
+    """Return the index entry for a service. For a removed service it has only the tasks."""
     keys: list[Key] = [service_id, *(task.id for task in tasks if task.lost)]
     needs = set[str]().union(*(task.secret_ids for task in tasks if task.unfinished))
     if service:

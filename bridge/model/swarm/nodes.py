@@ -44,11 +44,17 @@ class Node:
         )
 
     def may_accept_task(self, constraints: Iterable[str]) -> bool:
-        """Return False only if the node is known to take no new task with these constraints."""
+        """Return whether the node takes new tasks, and may meet these placement constraints.
+
+        A constraint that the bridge cannot evaluate counts as met.
+        """
         return not self.unavailable and self.may_meet(constraints)
 
     def may_meet(self, constraints: Iterable[str]) -> bool:
-        """Return False only if a constraint is known to exclude this node."""
+        """Return whether the node may meet these placement constraints.
+
+        A constraint that the bridge cannot evaluate counts as met.
+        """
         return all(self._meets(constraint) is not False for constraint in constraints)
 
     def surely_accepts_task(self, constraints: Iterable[str]) -> bool:
@@ -56,7 +62,7 @@ class Node:
         return not self.unavailable and all(map(self._meets, constraints))
 
     def _meets(self, constraint: str) -> bool | None:
-        """Evaluate a constraint; None if that is not possible."""
+        """Return whether the node meets a placement constraint; None if that is unknown."""
         match = _CONSTRAINT.fullmatch(constraint)
         if match is None:
             return None

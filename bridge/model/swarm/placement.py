@@ -31,7 +31,8 @@ class Unschedulable:
         unplaced: Whether no task of the service is on a working node, so that an update stops none.
         partly: Whether the service is global, and only its tasks on paused nodes cannot be
             replaced.
-        is_outdated: Whether Swarm no longer tries the waiting tasks, so there may be room by now.
+        is_outdated: Whether Swarm has stopped trying to place the pending tasks, so that a node may
+            have room by now.
     """
 
     why: str
@@ -87,7 +88,7 @@ def _why_no_node_accepts_task(service: Service, nodes: Sequence[Node]) -> str | 
 def _unschedulable_per_scheduler(
     service: Service, waiting: Sequence[Task], nodes: Sequence[Node]
 ) -> Unschedulable | None:
-    """Return the error of Swarm's scheduler for a waiting task of the present spec.
+    """Return why Swarm's scheduler found no node for a pending task with the current secrets.
 
     The result is None without such an error, or if the nodes' present state shows that the error no
     longer applies.
@@ -132,9 +133,10 @@ def _has_scheduler_stopped_retrying(task: Task, service: Service) -> bool:
 def paused_nodes_skipped_by_update(
     service: Service, tasks: Sequence[Task], wanted: frozenset[str]
 ) -> set[str]:
-    """Return the ids of the paused nodes on which a global service's task lacks a wanted secret.
+    """Return the ids of the paused nodes where a global service's task still has old secrets.
 
-    No update replaces such a task. Swarm does so once its node is active again.
+    These tasks lack a Docker secret in ``wanted``. An update skips paused nodes, so Swarm replaces
+    such a task only once its node is active again.
     """
     if service.kind != ServiceMode.GLOBAL:
         return set()

@@ -28,7 +28,12 @@ from bridge.model.swarm.view import SwarmView
 
 
 def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
-    """Return whether neither the configuration nor the spec says what a service's exits mean."""
+    """Return whether nothing shows if a service is a server, a worker or a job.
+
+    That is so without a configured ``kind``, a health check, a port or a job's spec. A service
+    whose tasks have all exited with 0 is taken for a finished job, unless it was up until its open
+    rollout began.
+    """
     if service.configured_kind is not None or service.is_job or service.looks_like_server:
         return False
     # A completed service may be a finished migration, which an update would run again.
@@ -43,9 +48,10 @@ def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
 
 
 def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
-    """Return until when it is unknown whether a service is a server or a worker.
+    """Return the time from which a service of unknown kind will count as a server.
 
-    The time assumes that its tasks stay up. It is 0 if the service counts as a server now.
+    That time applies if its tasks stay up until then. The result is 0 if the service counts as a
+    server now, and infinite if no such time is known yet.
 
     Args:
         is_leaving: Whether a rollout is about to replace the service's present version.
@@ -70,10 +76,10 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
 
 
 def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
-    """Return when a slot last had a repeated quick exit with 0 on the service's present secrets.
+    """Return when a slot's tasks last exited with 0 twice in a row, each within ten minutes.
 
-    The result is 0 if no two quick exits followed each other, or if a task has lasted for ten
-    minutes since.
+    Only tasks with the service's present secrets count. The result is 0 if that never happened, or
+    if a task has lasted for ten minutes since.
     """
     runs = {run.task.id: run.seconds for run in slot.runs(service.restart_delay)}
     exited_at, in_a_row = 0.0, 0
@@ -93,11 +99,13 @@ def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
 
 
 def _are_exits_normal_behaviour(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:
-    """Return whether exits with 0 on a service's present secrets can be taken as normal for it.
+    """Return whether a service's exits with 0 are its usual behaviour, and not due to a secret.
 
-    They cannot if a new, wrong value may cause them. That is so if a version in the spec is
-    quarantined or being rolled out. It is also so if the service was a server at its latest
-    rollout, unless the next rollout is about to begin (``is_leaving``).
+    The result is False if a new, wrong value may cause the exits. There are two such cases:
+
+    - A version in the service's spec is quarantined or being rolled out.
+    - The service was a server at its latest rollout. This case is ignored if the next rollout is
+      about to begin (``is_leaving``).
     """
     for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
@@ -122,9 +130,10 @@ def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
 def has_yet_to_confirm_version(service: Service, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a service of unknown kind has yet to show that it works on a version.
 
-    That is so if the version's label ``unconfirmed`` names the service. An earlier version's label
-    counts too, unless a later version up to this one has become good or finished its rollout to the
-    service.
+    That is so if the version's label ``unconfirmed`` names the service.
+
+    The labels of earlier versions count too, and are searched from the newest to the oldest. The
+    search stops at a version that is good, or whose rollout to the service has finished.
     """
     versions = swarm.versions_of(version.instance, version.secret)
     for older in (each for each in versions if each.order <= version.order):

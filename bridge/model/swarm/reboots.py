@@ -46,7 +46,7 @@ _LONGER_THAN_CRASH_LOOP = 60.0
 
 
 def may_be_lost_in_reboot(task: Task) -> bool:
-    """Return whether a task failed with exit code 255, as tasks do that were lost in a reboot."""
+    """Return whether a task failed with exit code 255, which the engine reports after a reboot."""
     return task.error == _LOST_CONTAINER
 
 
@@ -96,10 +96,11 @@ def _was_lost_in_reboot(
 
 
 def _shows_that_node_reconnected(other: Task, task: Task, ended_at: float) -> bool:
-    """Return whether ``other`` shows that the node reconnected when ``task`` ended.
+    """Return whether another task of the node shows that the node reconnected as ``task`` ended.
 
-    A node that connects reports all its tasks, and the swarm leader rewrites them. So the sign is
-    that ``other`` had ended earlier, but was written again at about ``ended_at``.
+    A node that connects reports all its tasks, even finished ones, and the swarm leader writes them
+    again. Say that ``other`` finished at 09:00, and ``task`` ended at 10:00 (``ended_at``). If
+    ``other`` was also written at about 10:00, the node reconnected then.
     """
     if other.live or other.written < task.created:
         return False

@@ -34,7 +34,8 @@ class FailedRelease:
 
     Attributes:
         former: The running tasks of earlier releases.
-        has_failures: Whether a task shows a failure. Otherwise only Swarm's pause does.
+        has_failures: Whether a new task is known to have failed. Otherwise the only sign of a
+            failure is that Swarm has paused the update.
         recovered_at: When the new tasks will count as having stayed up; infinite unless all are
             running.
         is_restart: Whether the new tasks differ from the former ones only by ``--force``.
@@ -47,9 +48,9 @@ class FailedRelease:
 
 
 def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRelease | None:
-    """Return a deploy of a service whose new tasks have not stayed up, while old tasks still run.
+    """Return the service's latest deploy if its new tasks fail while old tasks still run.
 
-    Return None if the new tasks work, or if no old task runs.
+    Return None if the new tasks have stayed up, or if no old task runs.
     """
     history = swarm.history_of(service)
     newest = _newest_task(history)
@@ -79,9 +80,10 @@ def failed_release(service: Service, swarm: SwarmView, now: float) -> FailedRele
 
 
 def _newest_task(history: TaskHistory) -> Task | None:
-    """Return the newest task, as a sample of the present spec; None without one.
+    """Return the service's newest task, which shows its present spec; None without a task.
 
-    Tasks cannot be compared with the service's spec itself, which the engine shows in another form.
+    Other tasks are compared with this task. They cannot be compared with the service's spec itself,
+    which the engine shows in another form.
     """
     tasks = history.tasks
     if history.service.update not in PAUSED:
@@ -93,7 +95,10 @@ def _newest_task(history: TaskHistory) -> Task | None:
 def _task_ids_of_same_update(
     newest: Task, history: TaskHistory, version_ids: Container[str]
 ) -> set[str]:
-    """Return the ids of the tasks with the newest task's release and ``--force`` counter."""
+    """Return the ids of the tasks that come from the same deploy as the newest task.
+
+    They have the same image, settings and ``--force`` counter.
+    """
     alike = (task for task in history.tasks if _is_same_release(task, newest, version_ids))
     return {task.id for task in alike if task.force_counter == newest.force_counter}
 
@@ -109,9 +114,9 @@ def _is_same_release(task: Task, other: Task, version_ids: Container[str]) -> bo
 def _latest_task_and_outcomes_per_slot(
     history: TaskHistory, task_ids: Container[str]
 ) -> Iterator[tuple[Task, list[TaskOutcome]]]:
-    """Yield the latest of the given tasks in each slot, with the outcomes of those in that slot.
+    """Yield for each slot a deploy's latest task, and how the deploy's tasks there have ended.
 
-    ``task_ids`` are the tasks of one deploy. A slot is skipped if it was scaled away before the
+    ``task_ids`` are the tasks of that deploy. A slot is skipped if it was scaled away before the
     deploy, or if its latest task was stopped from outside.
     """
     for slot in history.slots:
@@ -129,7 +134,10 @@ def _latest_task_and_outcomes_per_slot(
 def _tasks_and_outcomes(
     slot: Slot, task_ids: Container[str]
 ) -> tuple[list[Task], list[TaskOutcome]]:
-    """Return a slot's tasks with these ids, and the outcomes of those that ended by themselves."""
+    """Return a slot's tasks that are in ``task_ids``, and how the finished ones have ended.
+
+    A task that was replaced, or lost with its node, adds no outcome.
+    """
     tasks = []
     outcomes = []
     for task, outcome in zip(slot.tasks, slot.outcomes, strict=True):

@@ -168,7 +168,8 @@ class Service:
             ``template_hash_ignoring_force``.
         forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
             store it.
-        woken: The value of its ``WOKEN`` label; empty if the bridge never wrote that label.
+        woken: The value of the label that the bridge changes to resume a hung update (``WOKEN``);
+            empty if the bridge never wrote that label.
         written: When the swarm leader last wrote the service, by the leader's clock; 0 if unknown.
         torn: Whether the read is inconsistent: the service changed while the swarm was read, so its
             tasks prove nothing.
@@ -184,8 +185,8 @@ class Service:
         looks_like_server: Whether a health check or a published port marks it as a server.
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
-        start_period: The seconds that the health check needs in addition to stop a task that was
-            never healthy.
+        start_period: The health check's start period in seconds. Stopping a task that was never
+            healthy takes that much longer than ``unhealthy_after``.
         probe_interval: The seconds before the health check's first probe, and between two probes.
         presumed_kind: Its kind by the rule of ``guess_workers: false``; None where that does not
             apply.
@@ -253,9 +254,9 @@ class Service:
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
 
     def matches_template_hash(self, stored: str) -> bool:
-        """Return whether the task template, secrets aside, is unchanged since a hash was stored.
+        """Return whether only secrets have changed in the TaskTemplate since ``stored`` was taken.
 
-        An empty hash matches every template.
+        ``stored`` is a hash of the TaskTemplate without its secrets. An empty hash always matches.
         """
         return stored in ("", self.frame, self.forced_template_hash)
 
@@ -266,12 +267,15 @@ class Service:
 
     @property
     def docker_ids(self) -> frozenset[str]:
-        """Ids of the actual Docker secrets in the Spec, whichever versions they count as."""
+        """Ids of the Docker secrets in the Spec, as the engine has them.
+
+        ``secret_ids`` may hold version ids instead: see ``with_version_ids``.
+        """
         return frozenset(ref.docker_id or ref.secret_id for ref in self.references)
 
     @property
     def previous_docker_ids(self) -> frozenset[str]:
-        """Ids of the actual Docker secrets in the PreviousSpec; empty without one."""
+        """Ids of the Docker secrets in the PreviousSpec, as the engine has them; may be empty."""
         return frozenset(self.previous_as_named or self.previous or ())
 
     def references_to(self, secret_ids: Iterable[str]) -> tuple[Reference, ...]:
@@ -307,11 +311,11 @@ class Service:
 
     @property
     def rollback_secret_ids(self) -> frozenset[str]:
-        """Ids of the secrets that a rollback of the unfinished update would restore.
+        """Ids of the secrets that Swarm would restore if the running or paused update rolled back.
 
-        Swarm may roll back by itself, or an operator may if the update is paused. A finished update
-        does not count: the engine keeps its PreviousSpec until the next update, which may take
-        years.
+        Swarm may roll back by itself, or an operator may if the update is paused. The result is
+        empty once the update has finished. The engine still keeps the PreviousSpec then, but until
+        the next update, which may be years away.
         """
         unfinished = self.update in {UpdateState.UPDATING, UpdateState.PAUSED}
         return (self.previous or frozenset()) if unfinished else frozenset()
@@ -320,7 +324,10 @@ class Service:
 
     @property
     def is_job(self) -> bool:
-        """Whether it is known to be a job, by its spec or its ``kind``, whatever its tasks do."""
+        """Whether the service's mode, restart condition ``none`` or ``kind`` makes it a job.
+
+        Unlike ``runs_to_completion``, this does not look at how its tasks have ended.
+        """
         return (
             self.kind == ServiceMode.JOB
             or self.runs_once
@@ -329,9 +336,10 @@ class Service:
 
     @property
     def is_server(self) -> bool:
-        """Whether it counts as a server: its ``kind`` says so, or ``guess_workers: false`` does.
+        """Whether the service counts as a server, so that even an exit with 0 is a failure.
 
-        Each exit of a server's task is a failure, even with exit code 0.
+        It does with ``kind: server``. Under ``guess_workers: false``, it may also be presumed to be
+        a server: see ``presumed_kind``.
         """
         return (
             self.configured_kind == ServiceKind.SERVER or self.presumed_kind == PresumedKind.SERVER
@@ -350,10 +358,11 @@ class Service:
 
     @property
     def may_be_a_server(self) -> bool:
-        """Whether the service has a health check or port, and neither mode nor ``kind`` says job.
+        """Whether the service has a health check or a port, and is not declared to be a job.
 
-        Such a service may be a server even with ``restart: none``. The engine stops an unhealthy
-        task, and if the task then exits with 0, it looks like a finished job.
+        A job is declared by its mode or its ``kind``. ``restart: none`` is not enough, since a
+        server may have that too. The engine stops an unhealthy task, and if the task then exits
+        with 0, the server looks like a finished job.
         """
         return (
             self.looks_like_server
@@ -363,10 +372,11 @@ class Service:
 
     @property
     def is_scaled_up_for_each_run(self) -> bool:
-        """Whether whatever starts this job also sets its replica count, which undoes a scale to 0.
+        """Whether the tool that starts this job sets its replica count for each run.
 
-        swarm-cronjob does so for a replicated service. A stack deploy does too, but ``--force``
-        does not, so a stack's job counts only if it was never updated with ``--force``.
+        The job then runs again even after the bridge has scaled it to 0. swarm-cronjob sets the
+        count of a replicated service, and so does a stack deploy. ``--force`` does not, so a
+        stack's job counts only if it was never updated with ``--force``.
         """
         if self.started_by_cronjob and self.kind == ServiceMode.REPLICATED:
             return True
@@ -477,12 +487,12 @@ class Task:
 
     @property
     def live(self) -> bool:
-        """Whether the task has not finished, so that it holds its secrets or will."""
+        """Whether the task is pending, starting or running, so that it has or gets its secrets."""
         return self.state in LIVE_STATES
 
     @property
     def unfinished(self) -> bool:
-        """Whether the task is live or should be running, so that it may need its secrets."""
+        """Whether the task may need its secrets: it has not ended, or Swarm wants it to run."""
         return self.state in LIVE_STATES or self.desired_state == "running"
 
     @property
@@ -550,12 +560,15 @@ class Task:
 
     @property
     def prepared(self) -> bool:
-        """Whether the task has a container, and is meant to run in it."""
+        """Whether the task is ``ready``, ``starting`` or ``running``, and is not to be stopped."""
         return self.state in {"ready", "starting", "running"} and not self.should_stop
 
     @property
     def is_starting(self) -> bool:
-        """Whether the task is starting up, with no reported obstacle."""
+        """Whether the task is on its way to ``running``.
+
+        A task does not count if no node accepts it, or if Swarm wants it stopped.
+        """
         return self.live and self.state != "running" and not (self.should_stop or self.unplaced)
 
     coming = is_starting  # released name

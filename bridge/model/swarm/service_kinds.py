@@ -11,9 +11,10 @@ from bridge.model.swarm.view import SwarmView
 
 
 def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
-    """Return the view with the configuration's settings for kinds and jobs set on each service.
+    """Return the view with each service's ``kind`` and ``on_finished_job`` settings filled in.
 
-    The main fields are ``configured_kind``, ``presumed_kind`` and ``scales_to_zero``.
+    The main fields that this sets are ``configured_kind``, ``presumed_kind`` and
+    ``scales_to_zero``.
     """
     if rollout.guesses_workers and not (rollout.services or rollout.scales_finished_jobs):
         return view

@@ -9,7 +9,7 @@ from bridge.model.swarm.service import Task
 
 
 def slots_containing_tasks(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
-    """Group ``tasks`` by slot, oldest first, but only for the slots that hold a task of ``wanted``.
+    """Return all tasks of each slot that one of the ``wanted`` tasks is in, oldest first.
 
     Callers want only the few slots with a failed or exited task, so the other slots are not sorted.
     """

@@ -33,9 +33,10 @@ class FileEdit:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Swap:
-    """The move of a service's references from some versions of a secret to another version.
+    """The change of a service's secret references from its present version to another version.
 
-    They move together, so that the service never has two versions of one secret (I2).
+    All references to the secret change together, so that the service never has two versions of one
+    secret (I2).
 
     Attributes:
         secret: The secret's name in the configuration.
@@ -72,7 +73,7 @@ class Swap:
     to_names = new_docker_names  # released name
 
     def secret_at_target(self, target: str) -> dict[str, str]:
-        """Return the ``SecretID`` and ``SecretName`` for the reference at a target."""
+        """Return the ``SecretID`` and ``SecretName`` to mount as the file ``target``."""
         to_id, to_name = self.files.get(target, (self.to_id, self.to_name))
         return {"SecretID": to_id, "SecretName": to_name}
 
@@ -80,7 +81,7 @@ class Swap:
 
     @property
     def summary(self) -> str:
-        """One line that describes the move."""
+        """One line that describes the change, such as ``db_v1 -> db_v2``."""
         to = self.new_docker_names
         text = f"{self.from_name} -> {to}" if self.from_name else f"add {to}"
         if not to:
@@ -91,7 +92,7 @@ class Swap:
 
 
 def spec_with_swaps(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str, Any]:
-    """Return a copy of the Spec with the swaps applied and everything else unchanged."""
+    """Return a copy of a service's Spec in which only the secret references are changed."""
     template = dict(spec["TaskTemplate"])
     container = dict(template["ContainerSpec"])
     references: Iterable[RawReference] = container.get("Secrets") or ()
@@ -113,11 +114,12 @@ def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def references_after_swap(references: Iterable[RawReference], swap: Swap) -> list[RawReference]:
-    """Return a service's references after a swap.
+    """Return a service's secret references after one secret has changed to another version.
 
     Each replaced reference keeps its file and its position, since a change of order restarts tasks.
-    New references go before the replaced ones. The engine gives all files of one Docker secret the
-    owner and mode of its last reference, so the existing files keep their owner and mode.
+
+    New references go before the replaced ones. That way the existing files keep their owner and
+    mode: the engine gives all files of one Docker secret the owner and mode of its last reference.
     """
     references = list(references)
     if swap.restore is not None:
@@ -139,10 +141,11 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
 def _with_baseline_restored(
     references: list[RawReference], replaces: frozenset[str], before: tuple[RawReference, ...]
 ) -> list[RawReference]:
-    """Return the references with those in ``before`` put back in place of the replaced ones.
+    """Return a service's secret references after a rollback to the baseline ``before``.
 
-    The order matters: the engine keeps healthy tasks of the former spec only if the restored
-    references are in their former order.
+    The references in ``before`` take the place of those to the Docker secrets in ``replaces``. The
+    order matters: the engine keeps healthy tasks of the former spec only if the restored references
+    are in their former order.
     """
     replaced = [ref for ref in references if ref["SecretID"] in replaces]
     remaining = list(before)

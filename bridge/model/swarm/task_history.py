@@ -82,7 +82,7 @@ class ExitExpectation(Enum):
 
     @classmethod
     def of(cls, service: Service, record: RollRecord | None) -> ExitExpectation:
-        """Return whether a service is expected to exit, given the record of its latest rollout."""
+        """Return whether a service's tasks should exit with 0, given its latest rollout record."""
         if service.runs_to_completion or service.configured_kind == ServiceKind.WORKER:
             return cls.EXITS
         if service.is_server:
@@ -96,7 +96,7 @@ class ExitExpectation(Enum):
         return cls.SERVER_BY_GUESS if record and record.uptime else cls.EXITS
 
     def outcome_of_exit(self, task: Task) -> TaskOutcome:
-        """Return the outcome of a task that exited with 0."""
+        """Return whether a task's exit with 0 counts as a completed run, a crash or unknown."""
         if self in (ExitExpectation.EXITS, ExitExpectation.SERVER_BY_GUESS):
             return TaskOutcome.COMPLETED
         ran_for_long = task.created and task.seen - task.created >= RECENT_FAILURE_SECONDS
@@ -110,7 +110,7 @@ def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) ->
     """Return how a task ended; None if it has not.
 
     ``expected`` says whether an exit with 0 is normal for the service. The result is never
-    ``KEEPS_EXITING``, since that takes the other tasks of the slot: see ``Slot``.
+    ``KEEPS_EXITING``: only ``Slot.of`` can tell that, by comparing the tasks of a slot.
     """
     if task.live:
         return TaskOutcome.LOST if task.is_stranded_on_lost_node else None
@@ -131,8 +131,8 @@ class RunWithExitCode0:
 
     Attributes:
         seconds: For how long it ran, including the start of its container.
-        uncertainty: Seconds by which the run may have been longer: the restart delay, if it is not
-            known whether the task has waited for that.
+        uncertainty: Seconds by which the run may have been longer. This is the restart delay if it
+            is unknown whether the task waited for that delay, and otherwise 0.
     """
 
     task: Task
@@ -142,7 +142,7 @@ class RunWithExitCode0:
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """The tasks that Swarm remembers of one replica, or of one node of a global service.
+    """The tasks that Swarm still lists for one replica, or for one node of a global service.
 
     Attributes:
         tasks: Oldest first.
@@ -204,15 +204,18 @@ class Slot:
         return True
 
     def last_created_without(self, secret_ids: frozenset[str]) -> float:
-        """Return when the slot last got a task that lacks one of these secrets; 0 if never."""
+        """Return the creation time of the slot's newest task that lacks any of these secrets.
+
+        The result is 0 if every task has them all.
+        """
         return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
 
     def without_reverted_updates(self) -> Slot:
-        """Return the slot without the tasks of updates that were rolled back during a task's run.
+        """Return the slot without the tasks of failed updates that never displaced the old task.
 
         With ``start-first``, a new task that fails before it runs does not stop the old task. After
-        the rollback the old task runs to its end, or only begins if it was waiting for its restart
-        delay.
+        the rollback the old task runs to its end. If it was still waiting for its restart delay, it
+        only starts then.
         """
         outlived: set[str] = set()
         for position, task in enumerate(self.tasks):
@@ -242,10 +245,11 @@ class Slot:
 
 
 def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Task]:
-    """Return the tasks that a rolled-back update created while ``task`` was running.
+    """Return the tasks of an update that began and was rolled back while ``task`` kept running.
 
-    They are the ``later`` tasks up to the next one with the spec of ``task``. The result is empty
-    if any of them exited with 0, or was created after ``task`` had exited.
+    ``later`` has the slot's tasks after ``task``. The result is those before the next task that has
+    the same spec as ``task``. It is empty if any of them exited with 0, or was created after
+    ``task`` had exited.
     """
     # A node's clock may be ahead, and a node that reconnects rewrites its ended tasks.
     exited_at = min(task.seen, task.written)
@@ -262,9 +266,9 @@ def _estimate_run_duration(
 ) -> RunWithExitCode0:
     """Estimate how long a task ran, from the tasks before and after it in its slot.
 
-    Swarm does not record when a task started. It creates a task when the predecessor ends, even a
-    predecessor that could not start, and starts the task after the restart delay. A task that an
-    update creates waits only for its predecessor to stop.
+    Swarm does not record when a task started. It creates a task when the previous task ends, even
+    if that task could not start, and starts the new task after the restart delay. A task that an
+    update creates has no such delay, and waits only for the previous task to stop.
     """
     # ``written`` alone would not date the exit: a node that reconnects rewrites its ended tasks.
     exited_at = min(task.written, after.created if after else task.seen)
@@ -344,11 +348,11 @@ class TaskHistory:
     # --- is the service healthy? -----------------------------------------------------------------
 
     def failure_loop_to_report(self, now: float) -> FailureLoop | None:
-        """Return the repeated failures of tasks on the present spec; None if there is no loop.
+        """Return the crash loop that the status should report for the service; None without one.
 
-        Between two crashes a service looks healthy. A loop is two failures in one slot since the
-        latest update, within ``RECENT_FAILURE_SECONDS``. A single failure of every replica, as when
-        a database restarts, is not a loop.
+        A loop is two failures in one slot since the latest update, within
+        ``RECENT_FAILURE_SECONDS``. It is reported even between two crashes, when the service looks
+        healthy. A single failure of every replica, as when a database restarts, is not a loop.
         """
         service = self.service
         if not service.desired_tasks:
@@ -374,11 +378,11 @@ class TaskHistory:
         )
 
     def suspected_crash_loop(self, now: float) -> FailureLoop | None:
-        """Return a crash loop that a task history limit of 2 may be hiding; None without a sign.
+        """Return a probable crash loop of which Swarm lists only one crash; None without a sign.
 
-        The sign is a slot with one crashed task and one live task, where the crashed task is young
-        and no change of the service created it. So it probably replaced a task that crashed too.
-        The result may be reported, but proves nothing.
+        With a task history limit of 2, a slot shows only one crashed task and its replacement. If
+        the crashed task was created recently, and not by a change of the service, it probably
+        replaced a task that crashed too. The result may be reported, but proves nothing.
         """
         for slot in self.slots:
             if slot.outcomes != (TaskOutcome.CRASHED, None):
@@ -408,14 +412,14 @@ class TaskHistory:
                 yield slot.tasks[0]
 
     def _is_restart(self, task: Task) -> bool:
+        """Return whether a task was created well after the service's last change, as a restart."""
         return task.created > self.service.written + _CREATED_WITHIN
 
     def is_task_starting_without_failure(self) -> bool:
         """Return whether a task with the service's present secrets is starting, and likely to run.
 
-        An example is the new task after a rollback. The result is False if the last task that
-        finished with these secrets exited or failed by itself, because the new task may end the
-        same way.
+        An example is the new task after a rollback. The result is False if the previous task with
+        these secrets exited or failed by itself, because the new task may end the same way.
         """
         secret_ids = self.service.secret_ids
         reported = [t for t in self.tasks if secret_ids <= t.secret_ids and not t.lost]
@@ -466,9 +470,10 @@ class TaskHistory:
         return has_failed or self.has_swarm_given_up() or self._was_restarted_only_by_update()
 
     def _was_restarted_only_by_update(self) -> bool:
-        """Return whether a server exited with 0, and Swarm did not replace the task by itself.
+        """Return whether a server exited with 0, and stayed down until an update replaced it.
 
-        The sign is that the slot's live task was created only later, as by an update.
+        The sign is that the slot's present task was created well after the exit. Swarm creates a
+        restart at once.
         """
         if self.expected != ExitExpectation.SERVER_BY_SPEC:
             return False
@@ -489,7 +494,7 @@ class TaskHistory:
         return False
 
     def has_swarm_given_up(self) -> bool:
-        """Return whether Swarm starts no further task in a slot, as after ``max_attempts``."""
+        """Return whether Swarm has stopped restarting a slot's task, as after ``max_attempts``."""
         service = self.service
         if (
             service.runs_to_completion
@@ -503,8 +508,10 @@ class TaskHistory:
     def failing_slots(self) -> Iterator[Slot]:
         """Yield the slots whose latest finished task on the present spec has failed.
 
-        A slot also counts if Swarm has given up on it, or if its only task replaced a task that
-        Swarm no longer lists.
+        Two other kinds of slot count too:
+
+        - Swarm has stopped restarting the slot's task after failures.
+        - The slot's only task is a restart, and Swarm no longer lists the task before it.
         """
         service = self.service
         for slot in self.slots:
@@ -543,10 +550,10 @@ class TaskHistory:
         return len(looping) >= self.service.desired_tasks
 
     def is_failing_slot_awaiting_next_task(self, now: float) -> bool:
-        """Return whether a failing slot waits for its next task, which is a good time to update.
+        """Return whether a failing replica is between two tasks, so an update interrupts nothing.
 
-        The result is False while a slot that has not failed runs or starts a task on the present
-        spec, since an update would interrupt that task.
+        The result is False while another replica, which has not failed, runs or starts a task on
+        the present spec. An update would interrupt that task.
         """
         failing = list(self.failing_slots())
         secret_ids = self.service.secret_ids
@@ -567,11 +574,11 @@ class TaskHistory:
         return self.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS)
 
     def failures_delaying_success(self, version_id: str, now: float) -> Iterator[Task]:
-        """Yield the tasks that have just failed on a version, in slots that fail repeatedly.
+        """Yield the recent task failures because of which success must not be reported yet.
 
-        Such a task failed within ``RECOVERY_PERIOD``. Its slot must have had two failures within
-        ``RECENT_FAILURE_SECONDS``, on any version. A later update or a change of another secret
-        does not clear the failures: only time shows that they have stopped.
+        Such a task failed on the version within ``RECOVERY_PERIOD``. Its slot must have had two
+        failures within ``RECENT_FAILURE_SECONDS``, on any version. The failures still count after a
+        later update or a change of another secret, until these periods have passed.
         """
         for slot in self.slots:
             # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
@@ -597,10 +604,10 @@ class TaskHistory:
         )
 
     def tasks_that_may_hide_crashes(self, now: float) -> Iterator[Task]:
-        """Yield the young live tasks whose predecessors may have crashed and left the history.
+        """Yield the new tasks that may be restarts after crashes which Swarm no longer lists.
 
-        A task is young for ``RECOVERY_PERIOD``. With a task history limit below 3, a young task may
-        be the only sign of a crash loop.
+        A task is new for ``RECOVERY_PERIOD`` after its creation, unless it has finished. With a
+        task history limit below 3, such a task may be the only sign of a crash loop.
         """
         service = self.service
         if service.update_would_rerun:
@@ -614,10 +621,10 @@ class TaskHistory:
                 yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERY_PERIOD)
 
     def _may_have_forgotten_crashes(self, slot: Slot, now: float) -> bool:
-        """Return whether a slot has just had a crash, and Swarm may have dropped earlier ones.
+        """Return whether a slot has just had a crash, and Swarm may no longer list earlier crashes.
 
-        The sign is that the slot's history begins only shortly before the crash. Updates in quick
-        succession push the other crashes of a loop out of the history.
+        The sign is that the slot's oldest listed task was created only shortly before the crash.
+        Updates in quick succession push the other crashes of a loop out of Swarm's task history.
         """
         begins_at = slot.tasks[0].created
         if begins_at <= self.service.created + _CREATED_WITHIN:
@@ -626,10 +633,13 @@ class TaskHistory:
         return any(task.seen - begins_at < RECOVERY_PERIOD for task in crashes)
 
     def _rules_out_forgotten_crash(self, task: Task, now: float) -> bool:
-        """Return whether a task cannot be the restart after a recent crash that Swarm forgot.
+        """Return whether a task is known not to be the restart after a recent, unlisted crash.
 
-        That is so if the task is old or ended without a failure, or if it was created by the
-        service's creation, update or scaling rather than as a restart.
+        That is known in any of these cases:
+
+        - The task is older than ``RECENT_FAILURE_SECONDS``.
+        - It ended without a failure.
+        - Swarm created it because the service was created, updated or scaled.
         """
         service = self.service
         has_failed = task.failed or outcome_of(task, self.expected) in FAILURE_OUTCOMES
@@ -645,7 +655,7 @@ class TaskHistory:
     # --- has a job finished? ---------------------------------------------------------------------
 
     def has_no_live_task(self) -> bool:
-        """Return whether no task runs or waits, apart from those that were lost with a node.
+        """Return whether all of the service's tasks have finished, or were lost with their node.
 
         Swarm may be about to create a task, so callers should also check ``changed_at``.
         """
@@ -664,7 +674,7 @@ class TaskHistory:
 
     @property
     def changed_at(self) -> float:
-        """When the swarm leader last wrote the service or a task, by its own clock."""
+        """When the service or any of its tasks last changed, by the swarm leader's clock."""
         return max((self.service.written, *(task.written for task in self.tasks)))
 
     # --- is a version to blame? ------------------------------------------------------------------
@@ -673,9 +683,11 @@ class TaskHistory:
         """Return whether the service's crashes after ``since`` count against a version.
 
         They count if one slot has crashed twice on the version within ``RECENT_FAILURE_SECONDS``.
-        One crash is enough if the service lacks tasks and no replacement runs, unless the
-        replacement is only waiting for a node. The result is False for a job, and for a service
-        that is scaled to 0.
+
+        A single crash counts if the service lacks tasks and no replacement runs. It does not count
+        if the replacement is only waiting for a node.
+
+        The result is always False for a job, and for a service that is scaled to 0.
         """
         service = self.service
         if service.update_would_rerun or not service.desired_tasks:
@@ -694,12 +706,12 @@ class TaskHistory:
         return False
 
     def exits_on(self, version_id: str, since: float) -> Iterator[Task]:
-        """Yield the tasks that exited by themselves on a version after a time, with any code."""
+        """Yield this version's tasks that exited by themselves after ``since``, with any code."""
         exited = self.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version_id])
         return (task for task in exited if not task.lost)
 
     def runs_by_slot(self) -> list[list[RunWithExitCode0]]:
-        """Return each slot's tasks that exited with 0, with their durations, to judge a worker."""
+        """Return for each slot the tasks that exited with 0, and how long each of them ran."""
         return [slot.runs(self.service.restart_delay) for slot in self.slots]
 
     def crashed_after_long_run(self, version_id: str) -> bool:
@@ -714,7 +726,7 @@ class TaskHistory:
 
 
 def _reachable_tasks_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
-    """Yield the tasks with a version, apart from those whose node is down."""
+    """Yield the tasks that have this version, except those on a node that is down."""
     return (task for task in tasks if version_id in task.secret_ids and not task.lost)
 
 

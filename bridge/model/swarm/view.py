@@ -50,8 +50,9 @@ _V = TypeVar("_V")
 class UnparsedObject:
     """An object that the engine listed but the bridge could not parse, e.g. from a newer engine.
 
-    It may refer to any Docker secret. While one exists, nothing is removed, no lease is revoked,
-    and no version counts as unused. Everything else continues (I8).
+    It may refer to any Docker secret. While such an object exists, nothing is removed, no lease is
+    revoked, and no version counts as unused. All other work continues, since one problem must not
+    hold up unrelated secrets (I8).
 
     Attributes:
         kind: ``secret``, ``service``, ``task`` or ``node``.
@@ -101,15 +102,16 @@ class SwarmView:
         copies: The copies of versions' labels in the state config: see
             ``label_copies_in_state_config``.
         unread: Listed objects that could not be parsed.
-        audit: The head of the evidence chain, from the state config; None if there is none.
+        audit: The number and hash of the evidence log's latest record, from the state config; None
+            if there is none.
         vault_requests: The answers to the requests in Vault, from the state config.
         reads: The reads of Vault that commands wait for, by their ids, from the state config.
         nodes: Fingerprint of the nodes, see ``scheduler_inputs_hash``.
         unclear: Ids of services that exist, but about which nothing else is known.
         container: The id of this bridge's container; empty outside a container.
-        standing_in: Ids of the versions whose Docker secrets are in use, or may be restored, in
-            place of a later version with equal content: see ``by_version``.
-        standing_in_files: Ids of those Docker secrets themselves.
+        standing_in: Ids of the older versions that services keep, or may roll back to, in place of
+            a newer version with equal content: see ``with_version_ids``.
+        standing_in_files: Ids of the Docker secrets of those older versions that are kept.
         needed_files: Ids of the Docker secrets that a spec, previous spec, unfinished task or
             rollout record names. Empty unless some version has several files or an alias, or is
             skipped.
@@ -147,7 +149,10 @@ class SwarmView:
 
     @cached_property
     def has_unparsed_objects(self) -> bool:
-        """Whether an object that could not be parsed may refer to any Docker secret."""
+        """Whether the bridge could not parse a service, task or Docker secret.
+
+        Such an object may refer to any Docker secret.
+        """
         return any(unread.kind != "node" for unread in self.unread)
 
     blind = property(lambda self: self.has_unparsed_objects)  # released name
@@ -161,15 +166,15 @@ class SwarmView:
 
     @property
     def may_miss_references(self) -> bool:
-        """Whether something may use a Docker secret although this read does not show it."""
+        """Whether this read may be incomplete, so that no Docker secret is known to be unused."""
         return self.has_unparsed_objects or self.is_inconsistent
 
     @cached_property
     def versions(self) -> tuple[SecretVersion, ...]:
         """All secret versions, of every instance.
 
-        Records, blocks and quarantines of removed services are dropped, since the engine never
-        reuses a service id. Failures are kept.
+        What their labels say about removed services is left out, since the engine never reuses a
+        service id. Only the quarantines for failures stay: see ``without_removed_services``.
         """
         versions = tuple(v for secret in self.secrets if (v := SecretVersion.read(secret)))
         versions = tuple(
@@ -201,7 +206,7 @@ class SwarmView:
         return version.without_removed_files(left)
 
     def exists(self, secret_id: str) -> bool:
-        """Return whether the engine has a Docker secret."""
+        """Return whether a Docker secret exists in the swarm, and not only as a copy of labels."""
         secret = self.secret_by_id.get(secret_id)
         return secret is not None and not secret.removed
 
@@ -237,7 +242,10 @@ class SwarmView:
     failure_on_removed = failure_on_removed_service  # released name
 
     def pending_request(self, do: RequestCommand, name: str) -> OperatorRequest | None:
-        """Return a secret's request if it comes from the command ``do`` and was not refused."""
+        """Return an operator's stored request for a secret, if its command is ``do``; else None.
+
+        A request that the bridge has refused does not count.
+        """
         request = self.wishes.get(name)
         return request if request and request.do == do and not request.refused else None
 
@@ -302,7 +310,11 @@ class SwarmView:
     is_a_bridges = is_managed  # released name
 
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
-        """Return whether a Docker secret is hand-made, or is this instance's but lacks labels."""
+        """Return whether a Docker secret could be adopted as a version of this instance.
+
+        It must be hand-made, or belong to this instance but lack some of a version's labels.
+        Versions, their further files and aliases cannot be adopted.
+        """
         secret = self.secret_by_id.get(secret_id)
         if (
             secret is None
@@ -321,10 +333,10 @@ class SwarmView:
 
     @cached_property
     def files_without_a_version(self) -> tuple[DockerSecret, ...]:
-        """The Docker secrets that hold an extra file but that no version lists, of any instance.
+        """The Docker secrets that were created for a version's files, but that no version lists.
 
         A version with several files has one Docker secret for each. A crash while they are created
-        can leave some behind.
+        can leave some behind. The result covers all instances.
         """
         parts = [secret for secret in self.secrets if is_extra_file_of_version(secret.labels)]
         named = {
@@ -335,7 +347,10 @@ class SwarmView:
     strays = property(lambda self: self.files_without_a_version)  # released name
 
     def removable_files_without_a_version(self, instance: str) -> list[DockerSecret]:
-        """Return an instance's leftover files that belong to no version and are not needed."""
+        """Return an instance's Docker secrets that no version lists and nothing needs.
+
+        They are left over from a version with several files: see ``files_without_a_version``.
+        """
         own = (
             stray
             for stray in self.files_without_a_version
@@ -346,17 +361,18 @@ class SwarmView:
     litter = removable_files_without_a_version  # released name
 
     def may_remove(self, file_id: str) -> bool:
-        """Return whether nothing can be referring to the Docker secret of one file (I1).
+        """Return whether it is certain that no spec, task or rollout record names a Docker secret.
 
-        This asks about the Docker secret itself, not about the version that it belongs to.
+        Only then may it be removed (I1). This asks about the Docker secret of one file, not about
+        the version that it belongs to.
         """
         return not (self.may_miss_references or file_id in self.needed_files)
 
     def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
-        """Return the Docker secret with a name; None if there is none, or it can be removed.
+        """Return the Docker secret that prevents creating one with this name; None if it is free.
 
-        It can be removed only if it is a leftover file of this instance that belongs to no version
-        and is not needed.
+        A name also counts as free if its Docker secret is a leftover that this instance may remove:
+        see ``removable_files_without_a_version``.
         """
         holder = self.secret_by_lower_name.get(name.lower())
         return (
@@ -393,7 +409,7 @@ class SwarmView:
         return why_unschedulable(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
 
     def is_unplaced(self, service: Service) -> bool:
-        """Return whether a service has no task on a working node, and no node takes one."""
+        """Return whether a service has no task on a working node, and no node accepts its tasks."""
         no_node = self.why_unschedulable(service)
         return no_node is not None and no_node.unplaced
 
@@ -412,8 +428,8 @@ class SwarmView:
     def has_active_rollout(self, version: SecretVersion) -> bool:
         """Return whether a version has an open rollout that can still proceed or roll back.
 
-        A rollout cannot if no node takes the service's tasks, or if it is blocked without a
-        rollback.
+        A rollout does not count if no node accepts the service's tasks. Nor does it count if its
+        tasks could not start, and the bridge is not rolling the service back.
         """
         for service_id in filter(version.is_rolling_to, version.records):
             service = self.service_by_id.get(service_id)
@@ -484,7 +500,7 @@ class SwarmView:
     def versions_rolling_to(self, instance: str, service_id: str) -> list[SecretVersion]:
         """Return an instance's versions with an open rollout to a service.
 
-        The service's spec need not refer to them.
+        A version counts even if the service's spec does not refer to it at present.
         """
         return [
             version
@@ -521,7 +537,10 @@ class SwarmView:
         }
 
     def is_hand_made_alias(self, secret_id: str) -> bool:
-        """Return whether a Docker secret is an alias that holds no known version."""
+        """Return whether a Docker secret is labelled as an alias, but holds no known version.
+
+        An example is a hand-made Docker secret that ``adopt`` could not compare with Vault.
+        """
         alias = self.alias_by_id.get(secret_id)
         return alias is not None and alias.version_id not in self.version_by_id
 
@@ -535,7 +554,8 @@ class SwarmView:
     def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
         """Return a secret's hand-made Docker secrets that are in use or are aliases.
 
-        The bridge cannot read their values, so each may hold a former value of the secret (I16).
+        The bridge cannot read their values, so each may hold a former value of the secret. No
+        former value may be reported as unused while a service or an alias may still have it (I16).
         """
         by_name = self._hand_made_by_name
         if not by_name:
@@ -586,8 +606,8 @@ class SwarmView:
     def used_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a Spec, an unfinished task or an alias refers to.
 
-        A task on a node that is down may come back, so it counts too. An object that could not be
-        parsed may refer to any version, so all count as used while one exists.
+        A task on a node that is down may come back, so it counts too. If the bridge could not parse
+        a service, task or Docker secret, all versions count as used, since it may refer to any.
         """
         used = set(self.version_by_id) if self.has_unparsed_objects else set[str]()
         used.update(self.aliased_ids, *(service.secret_ids for service in self.services))
@@ -601,7 +621,7 @@ class SwarmView:
         parsed.
 
         Args:
-            absent: Ids of the tasks to ignore, unless their nodes have returned.
+            absent: Ids of tasks to ignore as long as their nodes are down.
         """
         if secret_id in self.aliased_ids:
             return True
@@ -637,7 +657,7 @@ class SwarmView:
     def rollback_target_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback by the bridge or by Swarm may restore.
 
-        No task can start on a credential whose Docker secrets were removed, so it is left out.
+        A generation is left out if its Docker secrets were removed, since no task can start on it.
         """
         ids = self.baseline_ids.union(*(service.rollback_secret_ids for service in self.services))
         versions = filter(None, map(self.version_by_id.get, ids))
@@ -659,11 +679,12 @@ class SwarmView:
         return frozenset(identities)
 
     def _vault_version_kept_in_use(self, version: SecretVersion) -> Identity:
-        """Return the Vault version that a Docker secret keeps in use.
+        """Return the Vault version that counts as in use while this Docker secret is in use.
 
-        That is usually its own version. But say that an alias was adopted as version 3, and version
-        4 changes only another field of the path. The alias then counts as version 4. If it counted
-        as version 3, the other field's former value would seem to be in use.
+        That is usually the version that the Docker secret mirrors. But say that an alias was
+        adopted as version 3, and version 4 changes only another field of the path. The alias then
+        counts as version 4. If it counted as version 3, the other field's former value would seem
+        to be in use.
         """
         if version.id not in self.alias_by_id:
             return version.identity
@@ -675,7 +696,11 @@ class SwarmView:
 
     @cached_property
     def used_numbers_by_path(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
-        """The version numbers in use, by source and creation time of the Vault path (I12)."""
+        """The numbers of the Vault versions in use, by source and by the path's creation time.
+
+        A path that is deleted and created again reuses its numbers, and such versions must never be
+        confused (I12).
+        """
         return group_by_key(
             ((identity.source, identity.path_created), identity.version)
             for identity in self.identities_in_use
@@ -695,18 +720,20 @@ class SwarmView:
 
     @cached_property
     def identities_declared_unused(self) -> frozenset[Identity]:
-        """The Vault versions that any secret on their path has declared unused."""
+        """The Vault versions for which at least one Docker secret has the label ``unused``."""
         return frozenset(version.identity for version in self.versions if version.unused)
 
     @cached_property
     def needed_ids(self) -> frozenset[str]:
-        """Ids of the Docker secrets that must not be removed (I1).
+        """Ids of the Docker secrets that must not be removed, because they are still needed (I1).
 
-        - Those in use. The engine itself protects only those that a Spec refers to.
-        - Those in a PreviousSpec, since ``docker service rollback`` fails without them.
-        - Those in the baseline of an open rollout.
-        - Those that a service without tasks may roll back to once it has some.
-        - Those that a service keeps in place of a later version with equal content.
+        A Docker secret is needed in any of these cases:
+
+        - It is in use. The engine itself protects it only while a Spec refers to it.
+        - It is in a PreviousSpec, since ``docker service rollback`` fails without it.
+        - It is in the baseline of an open rollout.
+        - A service that has no tasks may roll back to it once the service has tasks.
+        - A service keeps it in place of a later version with equal content.
         """
         previous = (service.previous for service in self.services if service.previous)
         recorded = self.baseline_ids.union(*self._baselines_of_taskless_rollouts())
@@ -720,10 +747,10 @@ class SwarmView:
                     yield record.baseline_ids
 
     def is_used_only_at_zero_tasks(self, secret_id: str) -> bool:
-        """Return whether services refer to a Docker secret, but Swarm wants no task of them.
+        """Return whether a Docker secret is used by services, and all of them have 0 replicas.
 
-        For example, all of them are scaled to 0. No task can then prove the version, so the bridge
-        does not wait for a proof.
+        A global service that no node should run counts too. No task can then prove the version, so
+        the bridge does not wait for a proof.
         """
         users = self.services_by_secret.get(secret_id, ())
         return bool(users) and not any(service.desired_tasks for service in users)
@@ -769,10 +796,10 @@ class SwarmView:
 
     @cached_property
     def live_ids(self) -> frozenset[str]:
-        """Ids of the Docker secrets that a live task holds, or will hold once started.
+        """Ids of the Docker secrets of all tasks that are pending, starting or running.
 
-        A task that should stop on a lost node does not count, since its exit will never be
-        reported.
+        A task does not count if Swarm wants it stopped and its node is down, since its exit will
+        never be reported.
         """
         return frozenset().union(
             *{
@@ -784,9 +811,9 @@ class SwarmView:
 
     @cached_property
     def running_ids(self) -> frozenset[str]:
-        """Ids of the Docker secrets that a running task holds, even a task that should stop.
+        """Ids of the Docker secrets of all running tasks, even of tasks that are being stopped.
 
-        As in ``live_ids``, a task that should stop on a lost node does not count.
+        A task does not count if Swarm wants it stopped and its node is down.
         """
         running = (
             task

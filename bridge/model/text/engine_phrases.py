@@ -99,7 +99,8 @@ def _replace_known_phrases(text: str) -> str:
 def cause_of_failure(why: str) -> str:
     """Return the cause of a failure in plain words, given the message that a label stores.
 
-    If a task's error follows, an opening such as "Swarm rolled the service back" is left out.
+    If the message quotes a task's error, an opening such as "Swarm rolled the service back" is left
+    out.
     """
     return translate_engine_phrases(_LEADING_REACTION.sub("", _replace_known_phrases(why)))
 

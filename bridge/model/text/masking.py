@@ -49,7 +49,7 @@ _URL_PASSWORD = re.compile(r"(://[^\s:/@]*:)\S+@(?!sha256:)")
 
 
 def mask_engine_text(text: str) -> str:
-    """Mask the content that a task error or an engine response quotes.
+    """Mask the parts of a task's error or an engine's response that may quote a secret value.
 
     Masking is idempotent, even if the masked text is embedded in a longer message.
     """
@@ -114,10 +114,10 @@ def mask_database_text(text: str) -> str:
 
 
 def mask_statement(text: str) -> str:
-    """Mask everything in an error text that may come from a statement with a password.
+    """Mask the parts of a database's error that may quote an SQL statement with a password.
 
-    A database parses a misplaced password as a name or a number, so every quotation is masked, and
-    so is each word that looks generated. Error codes and addresses are kept.
+    A database parses a misplaced password as a name or a number. So every quotation is masked, and
+    so is each word that looks like a generated password. Error codes and addresses are kept.
     """
     text = _QUOTED.sub(f'"{MASK}"', text)
     return " ".join(MASK if _looks_generated(word) else word for word in text.split(" "))
@@ -145,7 +145,10 @@ _LONGEST_ANSWER = 2000
 
 
 def mask_values(text: str, values: Iterable[str]) -> str:
-    """Mask the values that a request has just sent, even if the response repeats only fragments."""
+    """Mask the secret ``values`` that a request sent, wherever the server's response repeats them.
+
+    Fragments of a value are masked too.
+    """
     shown = text[:_LONGEST_ANSWER]
     masked: set[int] = set()
     for value in filter(None, values):

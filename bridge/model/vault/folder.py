@@ -31,7 +31,7 @@ class Folder:
 
 
 class UnbatchedReason(StrEnum):
-    """The reason why a folder's sources are read one by one."""
+    """Why the paths of a Vault folder are read one by one, and not with a single list request."""
 
     NOT_OFFERED = "Vault does not list them whole, as only OpenBao does"
     NOT_GRANTED = "the bridge's token may not list them whole"
@@ -41,7 +41,7 @@ class UnbatchedReason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CachedResponse:
-    """A cached response from an earlier poll, so that an equal one need not be parsed again.
+    """Vault's last response to a folder's list request, kept to avoid parsing it again.
 
     Attributes:
         digest: A digest of the response, without the part that always differs.
@@ -58,10 +58,11 @@ class CachedResponse:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ReadUnit:
-    """A batch of sources that are read together, sorted by name, or a single source.
+    """The Vault paths that are polled together: those of one folder, or a single path.
 
     Attributes:
-        folder: Their folder; None for a single source.
+        folder: Their folder, if they are read by listing it; None for a single path. The paths of a
+            folder are sorted by name.
         pages: The responses of the last poll, by request. The reader replaces them.
     """
 

@@ -24,7 +24,10 @@ class Rule:
     glob: bool = False
 
     def is_granted_by(self, capabilities: Iterable[str]) -> bool:
-        """Return whether a token's capabilities on the path include one of this rule's, or root."""
+        """Return whether a token has ``root``, or at least one of the rule's capabilities.
+
+        ``capabilities`` are those that the token has on the rule's path.
+        """
         return not {*self.capabilities, "root"}.isdisjoint(capabilities)
 
     @property
@@ -38,9 +41,10 @@ class Rule:
 
     @property
     def problem(self) -> str:
-        """The reason why no policy can grant exactly this path; empty if one can.
+        """Why a Vault policy cannot name exactly this path; empty if it can.
 
-        Vault looks for wildcards and templates after it has parsed the HCL, so no escape helps.
+        For example, Vault reads a ``*`` at the end as a wildcard. It looks for wildcards and
+        templates after it has parsed the HCL, so escaping does not help.
         """
         if self.path.endswith("*") and not self.glob:
             cause = "Vault reads a `*` at the end as a wildcard"

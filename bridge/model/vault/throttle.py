@@ -42,8 +42,8 @@ class Throttle:
     def record_rate_limit(self, api_paths: Iterable[str], now: float) -> bool:
         """Record the API paths that were answered with 429; return whether polling slows down.
 
-        Requests that were in flight together count once. So do repeated refusals of one path, which
-        may have its own quota and must not stall the other paths (I8).
+        Requests that were in flight together count once. So do repeated refusals of one path. That
+        path may have its own quota, and a problem with one path must not hold up the others (I8).
         """
         slowed = False
         for api_path in api_paths:

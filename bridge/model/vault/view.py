@@ -16,10 +16,11 @@ from bridge.model.versions.source import Source
 
 
 def writer_of(created_by: Mapping[str, object]) -> str:
-    """Describe who wrote a version; return an empty string if that is unknown.
+    """Describe who wrote a Vault version; return an empty string if that is unknown.
 
-    The result names both Vault's own record and the writer that the path declares, because a
-    pipeline logs in as one entity on behalf of many people.
+    The result names the writer that Vault recorded, and also the writer in the path's custom
+    metadata. A CI pipeline logs in as one entity on behalf of many people, so only the metadata can
+    name the person.
 
     Args:
         created_by: As in ``KvVersion``.
@@ -82,8 +83,9 @@ class VaultView:
         unusable: In an inferred view: why a secret's current version cannot be used, by secret
             name, as far as the leader has published that. Another secret on the same path may still
             be able to use it.
-        triggered: The ``created_time`` of the newest ``poll.trigger`` version that this cycle has
-            handled: the paths that it names, their leases and the swarm were all read after it.
+        triggered: The ``created_time`` of the newest write to ``poll.trigger`` that this cycle has
+            handled. The paths that the write names, their leases and the swarm were all read after
+            it.
         former_roles: The roles that have left the configuration while their credentials are in use.
             They are read only for the lifetimes of those credentials, and never cause a static role
             to be rotated.
@@ -101,7 +103,10 @@ class VaultView:
     former_roles: Mapping[Source, Document | Unreadable] = field(default_factory=dict)
 
     def with_former_roles(self, roles: Collection[Source]) -> VaultView:
-        """Return the view with these roles moved from ``paths`` to ``former_roles``."""
+        """Return the view with these roles marked as no longer configured.
+
+        Their results move from ``paths`` to ``former_roles``.
+        """
         if not roles:
             return self
         former = {role: self.result_for(role) for role in roles}
@@ -109,7 +114,10 @@ class VaultView:
         return replace(self, paths=paths, former_roles=former)
 
     def role(self, source: Source) -> Document | Unreadable | None:
-        """Return what was read for a configured or former role; None if the role is not watched."""
+        """Return the result of reading a role in Vault; None if the bridge does not poll it.
+
+        This includes a role that has left the configuration while its credentials are in use.
+        """
         return self.paths.get(source) or self.former_roles.get(source)
 
     def result_for(self, source: Source) -> Document | Unreadable:
@@ -126,7 +134,7 @@ class VaultView:
 
     @property
     def unreachable_message(self) -> str:
-        """The error if no path could be read because Vault does not answer; else empty."""
+        """The error message if Vault was unreachable for every path; otherwise empty."""
         errors = [
             document.message
             for document in self.paths.values()

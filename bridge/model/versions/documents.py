@@ -176,8 +176,8 @@ class Life:
         period: For a periodic token: the TTL in seconds that each renewal grants; otherwise 0.
         longest: For a token: its ``explicit_max_ttl`` in seconds; 0 if it has none.
         failed: Vault's error if it has expired but could not be revoked; otherwise empty.
-        foreign: For a token: whether it is not a custody token of this configuration. Such a token
-            is never touched, and its leases expire with it.
+        foreign: For a token: whether it lacks the marks of this configuration's custody tokens. The
+            bridge never renews or revokes such a token, so its leases expire with it.
         renewable: Whether Vault extends or shortens its lifetime on request.
         revoked_issuer: For a certificate: the subject of a revoked issuer in its chain, if any.
     """
@@ -233,7 +233,7 @@ class CredentialState:
         over: Whether it has expired, or Vault has revoked or rotated it.
         unknown: Why its state is unknown; None if it is known.
         outdated: Why it must be replaced now although it is valid; otherwise empty.
-        final: Why no successor would last longer; otherwise empty.
+        final: Why a replacement would expire no later than this credential; otherwise empty.
         rejected: Why clients reject it although it has not expired or been revoked; otherwise
             empty.
         revoked_issuer: The subject of a revoked issuer in its chain; otherwise empty.

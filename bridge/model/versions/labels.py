@@ -102,7 +102,7 @@ class NewerLayout(ValueError):
 
 
 def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
-    """Check that this bridge knows the format of a Docker secret's labels, if they are its own.
+    """Raise an error if a Docker secret of this instance has labels in an unknown format.
 
     Raises:
         NewerLayout: The label ``layout`` is higher than ``NEWEST_KNOWN_LAYOUT``, or is not a
@@ -120,7 +120,10 @@ def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
 def read_by_name(
     labels: Mapping[str, str], prefix: str, read: Callable[[str], _T | None]
 ) -> dict[str, _T]:
-    """Parse the labels with a prefix, keyed by the rest of their name. Skip damaged labels."""
+    """Parse each label that starts with ``prefix``; return the results by the rest of its name.
+
+    Damaged labels are skipped.
+    """
     values = {
         key.removeprefix(prefix): read(value)
         for key, value in labels.items()
@@ -147,7 +150,7 @@ def read_source(text: str) -> Source:
 
 
 def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
-    """Return the labels that a Docker secret is created with."""
+    """Return the labels that say which instance, secret and version a new Docker secret holds."""
     return {
         INSTANCE: instance,
         f"{PREFIX}secret": name,
@@ -169,7 +172,10 @@ class VersionOrigin:
 
 
 def origin_of(labels: Mapping[str, str]) -> VersionOrigin | None:
-    """Parse the output of ``labels_of``; return None if a label is missing or damaged."""
+    """Parse from a Docker secret's labels which instance, secret and version it holds.
+
+    Return None if a label is missing or damaged.
+    """
     try:
         identity = Identity(
             read_source(labels.get(SOURCE) or labels[FILES_OF]),
@@ -184,7 +190,7 @@ def origin_of(labels: Mapping[str, str]) -> VersionOrigin | None:
 
 
 def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
-    """Return the names of the per-service labels, by service id.
+    """Return the names of a version's labels that concern one service each, by service id.
 
     Quarantines and rollout records are examples. Damaged labels count too.
     """

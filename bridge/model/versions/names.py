@@ -27,7 +27,7 @@ _VERSION = re.compile(r"_v\d+\Z")
 
 
 def is_valid_name(name: str) -> bool:
-    """Return whether a secret name uses only Docker's characters and leaves room for suffixes."""
+    """Return whether Docker allows a secret's name, even with a suffix such as ``_v7`` added."""
     return len(name) <= MAX_NAME and _NAME.fullmatch(name) is not None
 
 
@@ -78,7 +78,10 @@ def is_version_name(name: str, docker_name: str) -> bool:
 
 
 def short_digest_suffix(*parts: str) -> str:
-    """Return a short digest in lower-case letters and digits, since names are case-insensitive."""
+    """Return a short hash of the arguments, for the end of a name such as ``db_v7_k3qz``.
+
+    It has only lower-case letters and digits, since Docker's names are case-insensitive.
+    """
     digest = hashlib.sha256("\n".join(parts).encode()).digest()
     return b32encode(digest).decode().lower()[:_SUFFIX_LENGTH]
 

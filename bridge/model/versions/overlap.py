@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class LiveVersions:
-    """The versions of a secret that were in use after one event in its history.
+    """The versions of a secret that were in use just after one event, such as a rollout.
 
     ``rolled_out`` is the version that the event rolled out, if any.
 
@@ -43,9 +43,9 @@ class Overlap:
 
 
 def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
-    """Yield the periods in which several versions were in use.
+    """Yield the periods in which services used several versions of a secret at once.
 
-    The rollout of a still newer version ends one period and starts the next.
+    If a newer version is rolled out during such a period, the period ends and the next one begins.
     """
     overlap: Overlap | None = None
     versions = set[int]()

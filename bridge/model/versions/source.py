@@ -27,12 +27,15 @@ _KINDS: list[type[Source]] = []
 
 
 def _qualified_name(kind: type[Source]) -> tuple[str, str]:
-    """Return a source type's module and name, since two kinds may use the same class name."""
+    """Return the module and name of a ``Source`` subclass; the name alone may not be unique."""
     return kind.__module__, kind.__qualname__
 
 
 class InvalidatedBy(StrEnum):
-    """The way in which a credential becomes invalid. The value is its type in the status."""
+    """How a credential becomes invalid: its lease ends, its role is rotated, or it expires.
+
+    The status shows the member's value as the credential's type.
+    """
 
     LEASE = "lease"
     """The credential's lease, which a custody token owns, expires or is revoked."""
@@ -43,7 +46,7 @@ class InvalidatedBy(StrEnum):
 
 
 class StoredLease(Protocol):
-    """The stored facts about a credential that a source may read; ``Leased`` provides them."""
+    """The part of ``Leased``, a credential's labels, that a ``Source`` may read."""
 
     @property
     def role(self) -> str: ...  # noqa: D102
@@ -58,7 +61,7 @@ class StoredLease(Protocol):
 
 
 class StoredVersion(Protocol):
-    """The stored facts about a version that a source may read; ``SecretVersion`` provides them."""
+    """The part of ``SecretVersion`` that a ``Source`` may read."""
 
     @property
     def docker_name(self) -> str: ...  # noqa: D102
@@ -130,10 +133,10 @@ class Source(ABC):
     @property
     @abstractmethod
     def label(self) -> Mapping[str, object]:
-        """The JSON values that the ``source`` label stores in addition to namespace and mount.
+        """The JSON values that identify this source in the label ``source`` of a Docker secret.
 
-        The label does not name the kind, so at least one key must be unique to this kind. Empty
-        values are omitted.
+        The namespace and the mount are stored in addition. The label does not name the type of
+        source, so at least one key must be unique to this type. Empty values are omitted.
         """
 
     @classmethod
@@ -146,7 +149,9 @@ class Source(ABC):
     def current(
         self, document: Document, now: float
     ) -> tuple[int | None, Identity | tuple[Reason, str] | None]:
-        """Return Vault's current version number, and the version's identity or why it is unusable.
+        """Return the number and the identity of the current version in Vault.
+
+        If that version cannot be used, the second result is a reason and a message instead.
 
         A leased source has no versions in Vault, so it returns no number. It may return why no
         credential can be issued.
@@ -195,14 +200,14 @@ class Source(ABC):
 
     @property
     def ending(self) -> InvalidatedBy:
-        """The way its credentials become invalid."""
+        """How its credentials become invalid: by the end of a lease, a rotation or an expiry."""
         if self.has_fixed_expiry:
             return InvalidatedBy.EXPIRY
         return InvalidatedBy.LEASE if self.has_lease else InvalidatedBy.ROTATION
 
     @property
     def is_issued_once(self) -> bool:
-        """Whether Vault returns a generation's value only once."""
+        """Whether Vault returns a credential's value only when issuing it, and never again."""
         return self.leased and self.ending != InvalidatedBy.ROTATION
 
     @property
@@ -231,7 +236,11 @@ class Source(ABC):
         return 0.0
 
     def lease_role(self, leased: StoredLease) -> Source | None:
-        """Return the role that issued a stored lease; None if the bridge must leave it alone."""
+        """Return the Vault role that issued a generation's lease, as a ``Source``.
+
+        Return None if the lease is not from this source's role. The bridge then neither renews nor
+        revokes it.
+        """
         prefix = self.lease_prefix
         return self if prefix and leased.lease.startswith(prefix) else None
 
@@ -297,7 +306,7 @@ class Source(ABC):
 
 
 class Prefix(Source):
-    """A folder in Vault in which each path is a source: see ``Tree``."""
+    """A KV folder in Vault whose paths each become a secret: see ``Tree``."""
 
     __slots__ = ()
 
@@ -350,8 +359,9 @@ def source_from(label: Mapping[str, Any]) -> Source:
 class Identity:
     """The identity of one version of a KV v2 path, or of one generation of a credential.
 
-    A path starts a new *life*, and counts from 1 again, each time its metadata is deleted. A name
-    therefore does not identify content (I12). Identities are ordered by life, then by number.
+    A path counts its versions from 1 again each time its metadata is deleted. So a number alone
+    does not identify a value, and two versions must never be confused (I12). Identities are ordered
+    by the path's creation time, then by number.
 
     Attributes:
         path_created: Vault's ``created_time`` of the path, verbatim. ``ROLE_PATH_CREATED`` for a
@@ -372,7 +382,7 @@ class Identity:
 
     @property
     def is_hand_made(self) -> bool:
-        """Whether the content is hand-made and not in Vault, so the swarm has the only copy."""
+        """Whether this is an adopted Docker secret whose value is in no Vault version."""
         return self.version == HAND_MADE_VERSION
 
     by_hand = is_hand_made  # released name

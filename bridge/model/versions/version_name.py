@@ -21,7 +21,8 @@ class VersionName:
 
     Attributes:
         docker_name: The Docker secret's name; None if the number alone is unambiguous.
-        is_generation: Whether the bridge counts the number, so that Vault does not know it.
+        is_generation: Whether the number is that of a generation, which the bridge counts and Vault
+            does not know.
     """
 
     number: int
@@ -49,7 +50,7 @@ class VersionName:
         return f"{self.short} ({self.note})" if self.note else self.short
 
     def with_version_word(self, word: str = "version") -> str:
-        """Return the name for a text that writes ``version 7`` instead of ``v7``."""
+        """Return the name for use in a sentence: ``version 7`` instead of ``v7``."""
         return str(self) if self.docker_name else f"{word} {self.number}".lstrip()
 
 
@@ -80,7 +81,10 @@ def _cached_name_for_number(number: int) -> VersionName:
 
 
 def short_name(name: VersionName | None, number: int | None) -> str:
-    """Return a version's short name for a table: ``vN`` without a name, ``-`` without a number."""
+    """Return a version's short name for a table cell, such as ``v7`` or ``api_key_v3``.
+
+    If ``name`` is None, the result is ``v`` and the number. If ``number`` is None, it is ``-``.
+    """
     if number is None:
         return "-"
     return (name or VersionName(number)).short

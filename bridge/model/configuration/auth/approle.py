@@ -39,7 +39,10 @@ class AppRole(AuthMethod):
 
     @property
     def bearer_file(self) -> str | None:
-        """The secret id's file if it holds a wrapping token, to be sent as a token; else None."""
+        """The file whose text is sent to Vault as a token; None if there is no such file.
+
+        That is ``secret_id_file``, if it holds a wrapping token in place of the secret id.
+        """
         return self.secret_id_file if self.secret_id_wrapped else None
 
     @property
@@ -58,7 +61,10 @@ class AppRole(AuthMethod):
         return {"role_id": role_id, "secret_id": secret_id}
 
     def refusal_hint(self, *, forbidden: bool) -> str | None:
-        """Return a hint that the role may be locked out, which Vault reports only as a 403."""
+        """Return a hint that Vault may have locked the role after too many failed logins.
+
+        Vault reports such a lockout only as a 403.
+        """
         if forbidden:
             return "a role that was refused five times is locked out for 15 minutes"
         return None
@@ -71,7 +77,10 @@ class AppRole(AuthMethod):
         return bool(_COUNTS_TOWARDS_LOCKOUT.search(error_text))
 
     def role_path(self, default_role: str) -> str:
-        """Return the path of ``default_role``, since a role id does not reveal the role's name."""
+        """Return the API path of the AppRole named ``default_role``.
+
+        The name must be given, since a role id does not reveal it.
+        """
         return f"auth/{self.mount}/role/{default_role}"
 
     @property

@@ -30,7 +30,7 @@ class CertLogin(AuthMethod):
 
     @property
     def client_certificate(self) -> tuple[str, str]:
-        """The login's certificate, which takes the place of ``vault.cert_file``."""
+        """The certificate file and key file for the login, used instead of ``vault.cert_file``."""
         return (self.cert_file, self.key_file)
 
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
@@ -42,7 +42,7 @@ class CertLogin(AuthMethod):
         return {"name": self.role}
 
     def refusal_hint(self, *, forbidden: bool) -> str:
-        """Return a hint that a proxy which terminates TLS keeps the certificate from Vault."""
+        """Return a hint that a proxy may end the TLS connection, so Vault sees no certificate."""
         del forbidden
         return "the certificate does not pass a proxy or agent that terminates TLS"
 
@@ -53,5 +53,8 @@ class CertLogin(AuthMethod):
 
     @property
     def role_fields(self) -> dict[str, str]:
-        """The Vault role's field for the trusted CA, whose file the administrator supplies."""
+        """The field that names the trusted CA when the role is created in Vault.
+
+        The administrator supplies the CA's file.
+        """
         return {"certificate": "@ca.pem"}

@@ -13,7 +13,9 @@ from typing import ClassVar
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class SecretIdFile:
-    """The file that holds an AppRole secret id, a credential that Vault issues and can look up.
+    """The file that holds the secret id for an AppRole login, and that id's settings.
+
+    Unlike other login credentials, a secret id is issued by Vault and can be looked up there.
 
     Attributes:
         wrapped: Whether the file holds a wrapping token instead.
@@ -90,7 +92,7 @@ class AuthMethod(ABC):
         return None
 
     def counts_towards_lockout(self, error_text: str) -> bool:
-        """Return whether Vault may count a refused login towards locking the role."""
+        """Return whether Vault may count this refused login, and lock the role after several."""
         del error_text
         return False
 
