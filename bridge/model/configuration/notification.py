@@ -44,7 +44,7 @@ class Receiver:
     def concerns(self, secret: str) -> bool:
         """Return whether the receiver subscribes to messages about a secret.
 
-        The name is empty for a message about no particular secret, which every receiver gets.
+        The name is empty for a message about no particular secret. The result is then True.
         """
         if not (secret and self.secrets):
             return True

@@ -71,7 +71,10 @@ def _steps(value: Any, count: int) -> Any:
 
 
 def _searched(value: Any) -> Any:
-    """Charge the template's budget for an ``in`` test on a value, and return the value."""
+    """Charge the template's budget for an ``in`` test on a value, and return the value.
+
+    A lookup in a dict is free.
+    """
     return value if isinstance(value, dict) else _paid(value)
 
 

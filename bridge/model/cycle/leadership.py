@@ -113,7 +113,10 @@ class LeaderLeaseHolder:
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
-        """Parse the leader from its Docker config's labels; None without one, or if damaged."""
+        """Parse the leader's description from the labels of the Docker config that stores it.
+
+        Return None if no bridge claims to lead, or if the label is damaged.
+        """
         try:
             raw = json.loads(labels[HOLDER_LABEL])
             required = {key: str(raw[key]) for key in _KEYS}

@@ -91,7 +91,7 @@ class RollRecord:
 
     @property
     def is_closed(self) -> bool:
-        """Whether the rollout has finished for good.
+        """Whether the rollout has finished and cannot be opened again.
 
         A rollout to a job or to a service at 0 replicas (``untried``) does not count, even if it is
         done. It may be opened again once the service has tasks.
@@ -285,7 +285,8 @@ def quarantine_label_name(service_id: str = "") -> str:
 class BlockedRollout:
     """The record of a rollout whose tasks could not start, as for lack of a node or an image.
 
-    That is no evidence against the version, so the rollout is retried automatically.
+    It is also written if Swarm rolled a worker back only for finishing its run (``short_run``).
+    Neither is evidence against the version, so the rollout is retried automatically.
 
     Attributes:
         why: The explanation shown to users, with the engine's masked error.

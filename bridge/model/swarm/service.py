@@ -314,8 +314,8 @@ class Service:
         """Ids of the secrets that Swarm would restore if the running or paused update rolled back.
 
         Swarm may roll back by itself, or an operator may if the update is paused. The result is
-        empty once the update has finished. The engine still keeps the PreviousSpec then, but until
-        the next update, which may be years away.
+        empty once the update has finished. Otherwise the secrets would count until the next update,
+        which may be years away, since the engine keeps the PreviousSpec for that long.
         """
         unfinished = self.update in {UpdateState.UPDATING, UpdateState.PAUSED}
         return (self.previous or frozenset()) if unfinished else frozenset()

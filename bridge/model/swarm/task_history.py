@@ -550,7 +550,7 @@ class TaskHistory:
         return len(looping) >= self.service.desired_tasks
 
     def is_failing_slot_awaiting_next_task(self, now: float) -> bool:
-        """Return whether a failing replica is between two tasks, so an update interrupts nothing.
+        """Return whether a failing replica is between two tasks, which is a good time to update.
 
         The result is False while another replica, which has not failed, runs or starts a task on
         the present spec. An update would interrupt that task.

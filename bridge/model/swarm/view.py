@@ -361,10 +361,11 @@ class SwarmView:
     litter = removable_files_without_a_version  # released name
 
     def may_remove(self, file_id: str) -> bool:
-        """Return whether it is certain that no spec, task or rollout record names a Docker secret.
+        """Return whether the Docker secret of one of a version's files may be removed.
 
-        Only then may it be removed (I1). This asks about the Docker secret of one file, not about
-        the version that it belongs to.
+        It may if this read is complete, and no spec, unfinished task or rollout record names it
+        (I1). The answer relies on ``needed_files``, which is not filled in for every view. To ask
+        about a whole version, use ``needed_ids``.
         """
         return not (self.may_miss_references or file_id in self.needed_files)
 

@@ -15,7 +15,7 @@ from typing import ClassVar
 class SecretIdFile:
     """The file that holds the secret id for an AppRole login, and that id's settings.
 
-    Unlike other login credentials, a secret id is issued by Vault and can be looked up there.
+    A secret id is a credential that Vault issues, and that can be looked up there.
 
     Attributes:
         wrapped: Whether the file holds a wrapping token instead.
