@@ -12,9 +12,9 @@ from bridge.report.next_step import next_step
 def instance_holds_not_in_conditions(
     conditions: Collection[Condition], holds: Iterable[Hold]
 ) -> Iterator[Hold]:
-    """Yield the holds that apply to the whole instance and need an operator.
+    """Yield the holds that apply to all secrets of the instance, and that need an operator.
 
-    A hold is left out if one of ``conditions`` already shows the same reason and message.
+    A hold is left out if a secret's condition already shows the same reason and message.
     """
     for hold in _instance_holds(holds):
         if not any((c.reason, c.message) == (hold.reason, hold.message) for c in conditions):

@@ -24,8 +24,9 @@ def next_step(
 
     Args:
         name: The name or placeholder for the secret in commands; by default the secret's name.
-        service: The service to name in commands; by default the affected one, if there is only one.
-        cause: The reason to give steps for; by default the condition's ``root_reason``.
+        service: The service to name in commands. By default it is the affected service, if only one
+            is affected.
+        cause: The reason to give steps for; by default the root cause of the secret's state.
     """
     sentences = step_sentences(condition, name=name, service=service, cause=cause)
     return with_deadline(". ".join(sentences), condition)
@@ -36,8 +37,8 @@ def step_sentences(
 ) -> list[str]:
     """Return a sentence for each step that an operator should take about a secret.
 
-    Unlike ``next_step``, which takes the same arguments, it does not add when the credential
-    expires.
+    ``next_step`` explains the arguments. Unlike that function, this one adds no sentence on when
+    the credential expires.
     """
     if service is None:
         service = sole_affected_service(condition, cause or condition.root_reason)
@@ -70,7 +71,10 @@ def _services_affected_by(condition: Condition, cause: Reason) -> list[str]:
 
 
 def sole_affected_service(condition: Condition, cause: Reason) -> str:
-    """Return the name of the service that a cause applies to; empty for none, or several."""
+    """Return the name of the only service that has the reason ``cause``.
+
+    The result is empty if no service has that reason, or if several have it.
+    """
     names = _services_affected_by(condition, cause)
     return names[0] if len(names) == 1 else ""
 
@@ -89,8 +93,8 @@ def with_deadline(step: str, condition: Condition) -> str:
 
 
 def step_for_unchecked_credential(condition: Condition, *, name: str = "") -> str:
-    """Return advice for a secret whose ``precheck`` setting does not test the credential in use.
+    """Return how to get a credential tested that the configured ``precheck`` is not testing.
 
-    The advice says how to get the credential tested. It is empty if there is nothing to do.
+    The result is empty if there is nothing to do.
     """
     return format_steps(advice_for_unchecked_credential(condition), name or condition.name)

@@ -22,7 +22,8 @@ def remedy(
     Args:
         service: Name of the affected service; empty if there is none, or several.
         kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
-        configured: The settings that the secret has already.
+        configured: The configuration keys that are already set for the secret, so that the advice
+            does not suggest adding them.
     """
     # Steps follow from the source's type, and a program may have loaded no configuration.
     import_module("bridge.sources.kinds")

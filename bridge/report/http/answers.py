@@ -22,12 +22,12 @@ class BridgeState:
 
     Attributes:
         now: Seconds since the epoch.
-        vitals: The bridge's latest heartbeat.
+        vitals: The latest heartbeat of the bridge's main loop.
         age: Seconds since that heartbeat.
         report: The report of the latest cycle; None until the first cycle has finished.
         seen: The report of the latest cycle in which this bridge led; None if there was none, or if
             another bridge leads.
-        refused: The errors of the latest configuration, which was therefore not applied.
+        refused: The errors in a changed configuration that the bridge has refused to apply.
         query: The request's query string, undecoded and without the ``?``.
         accept: The request's ``Accept`` header.
     """

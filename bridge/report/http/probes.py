@@ -45,9 +45,14 @@ def livez(bridge_state: BridgeState) -> HttpResponse:
 def readyz(bridge_state: BridgeState) -> HttpResponse:
     """Answer the readiness probe: report whether rotations work, and if not, why.
 
-    A bridge is ready if all of this is true: it runs with the configuration that is in the file, it
-    has read the swarm, it leads or stands by, it has read Vault or knows that Vault is unavailable,
-    and no secret has a problem that needs an operator. A standby reports only about itself.
+    A bridge is ready if all of this is true:
+
+    - It has not refused a changed configuration.
+    - Its main loop is alive, and its latest cycle succeeded.
+    - It has read Vault, or knows that Vault is unavailable.
+    - No secret has a problem that needs an operator.
+
+    The last two apply only to the leader, since a standby reports only about itself.
     """
     reasons = list(_unready_reasons(bridge_state))
     notes = list(_vault_error_notes(bridge_state.seen))
@@ -154,8 +159,12 @@ def _vault_error_notes(report: CycleReport | None) -> Iterator[str]:
 def problems_needing_operator(report: CycleReport) -> Iterator[str]:
     """Yield one message for each problem that needs an operator, without values or lease ids.
 
-    Every failure is such a problem. So is every hold, unless it is a mere wait, an operator asked
-    for it, Vault is unavailable, or its cause is a service that is missing or wrongly labelled.
+    Every failing service is such a problem. So is every hold, except one that:
+
+    - ends by itself, as when a service waits for its turn;
+    - an operator has asked for, such as a pause;
+    - is due to an outage of Vault;
+    - is due to a service that is missing or wrongly labelled.
     """
     if report.plan is None:
         return

@@ -54,7 +54,7 @@ _LEASE_STEP_EVENTS = {
 
 
 class ActionLog:
-    """Writes the log lines of actions.
+    """Writes a log line for each action that the bridge takes, such as updating a service.
 
     Args:
         log: A structlog logger.
@@ -67,7 +67,10 @@ class ActionLog:
         self._view: SwarmView | None = None
 
     def set_view(self, view: SwarmView) -> None:
-        """Set the view of the swarm from which the following actions were planned."""
+        """Store the swarm's state, in which the next log lines look up services and versions.
+
+        Pass the state from which the actions to be logged were planned.
+        """
         self._view = view
 
     follow = set_view  # released name
@@ -128,11 +131,12 @@ class ActionSubject:
 
     Attributes:
         secret: Name in the configuration; empty if the action concerns no secret.
-        service: Name of the service; empty if the action concerns none, or all.
+        service: Name of the service; empty if the action concerns no service, or all services.
         version: The version that is created, rolled to, kept or removed; None if there is none.
-        former: The version that a rolled service had before; None if it had none.
-        rotation: Name of the rotation. A rollback belongs to the rotation of the version that the
-            service leaves. Empty if there is none.
+        former: The version that the service had before this rollout; None if it had none.
+        rotation: The name by which log, metrics and evidence identify the rotation, such as
+            ``shop_db@7-k3qz``; empty if there is none. A rollback belongs to the rotation of the
+            version that the service leaves.
         docker_secret: Name of the Docker secret of ``version``.
     """
 

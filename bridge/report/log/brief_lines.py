@@ -52,15 +52,15 @@ def brief_formatter(
 ) -> Callable[[Mapping[str, Any]], str]:
     """Return a formatter that turns a log line into a sentence, or into "" to suppress it.
 
-    A repeated failure, such as a credential that the database refuses on each attempt, is shown
-    once, until the secret has a different message.
+    A sentence that equals the previous sentence about the same secret is suppressed. If a database
+    refuses a credential on each attempt, for example, that is shown only once.
 
     Args:
         kinds: Source type by secret name, see ``DesiredSecret.kind``.
         table: Whether the command ends by printing a table of all secrets. Events that this table
             shows are then suppressed.
-        configured: The settings that each secret already has, so that the advice does not suggest
-            adding them.
+        configured: The configuration keys that are already set, by secret name, so that the advice
+            does not suggest adding them.
     """
     hidden = _IN_LIVE_LINES | _IN_TABLE if table else _IN_LIVE_LINES
     last_by_secret: dict[str, str] = {}

@@ -42,7 +42,7 @@ _T = TypeVar("_T")
 
 
 class StateLog:
-    """Logs changes of states, holds and warnings, by comparing each plan with the last logged.
+    """Logs each change of a secret's state, holds or warnings from one cycle to the next.
 
     Args:
         log: A structlog logger.
@@ -57,9 +57,9 @@ class StateLog:
         self._rotations: dict[str, str] = {}
 
     def mark_as_logged(self, outcome: Outcome) -> None:
-        """Remember that the refusal of an action has been logged.
+        """Remember that an action for a secret was refused, and that this has been logged.
 
-        The secret will be held for the same reason, and that hold then gets no second log line.
+        The next plan holds the secret for the same reason. That hold then gets no second log line.
         """
         if outcome.verdict and (secret := getattr(outcome.action, "secret", "")):
             self._held.add((secret, "", str(outcome.verdict.reason)))
@@ -69,7 +69,7 @@ class StateLog:
     def log_changes(self, plan: Plan) -> None:
         """Log the states, holds and warnings that have changed since the previous plan.
 
-        If a state only results from a hold, only the hold is logged.
+        If a secret's state has the same reason as one of its holds, only the hold is logged.
         """
         self._rotations = {c.name: c.rotation for c in plan.conditions if c.rotation}
         holds = {(h.secret, h.service, str(h.reason)): h for h in plan.holds if not h.waits}
@@ -200,7 +200,7 @@ class LifecycleLog:
         self._error_type: type[Exception] | None = None
 
     def log_leadership(self, leader: str, *, leads: bool) -> None:
-        """Log that this bridge now leads, or that it stands by for the bridge on ``leader``."""
+        """Log that this bridge now leads, or that it stands by while the host ``leader`` leads."""
         if leads:
             self._log.info(Event.LEADS)
         elif leader:
@@ -215,7 +215,7 @@ class LifecycleLog:
     tell_given_up = log_cancelled_cycle  # released name
 
     def log_cycle_error(self, error: Exception) -> str:
-        """Log why a cycle failed, once for consecutive errors of one type.
+        """Log why a cycle failed, unless the previous cycle failed with the same type of error.
 
         Returns:
             The error message, which contains no secret value.
@@ -235,7 +235,10 @@ class LifecycleLog:
     tell_trouble = log_cycle_error  # released name
 
     def log_token_expiry(self, at: float) -> None:
-        """Warn that the token in the bridge's file has reached its maximum TTL."""
+        """Warn that the Vault token in the bridge's token file expires at the time ``at``.
+
+        The token cannot be renewed beyond its maximum TTL, so an operator must replace it.
+        """
         message = f"the bridge's token expires at {timestamp(at)}: put a fresh one into its file"
         self._log.warning(Event.TOKEN_ENDING, message=message)
 

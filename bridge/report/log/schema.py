@@ -50,7 +50,7 @@ def log_schema() -> Json:
 
 
 def field_table() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the fields."""
+    """Yield the lines of a Markdown table of the fields that a log line can have."""
     yield "| field | type | meaning |"
     yield "| --- | --- | --- |"
     for name, (kind, meaning) in FIELDS.items():
@@ -59,7 +59,7 @@ def field_table() -> Iterator[str]:
 
 
 def event_table() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the events."""
+    """Yield the lines of a Markdown table of the events that the bridge logs."""
     yield "| event | level | what happened | always has |"
     yield "| --- | --- | --- | --- |"
     for event, definition in EVENTS.items():

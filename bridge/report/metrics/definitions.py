@@ -22,10 +22,11 @@ class MetricType(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Metric:
-    """One metric.
+    """The definition of one Prometheus metric.
 
     Attributes:
-        name: Without the prefix, with its unit, and ``_total`` for a counter.
+        name: The name without the prefix that all metrics share. It includes the unit, and ends in
+            ``_total`` for a counter.
         text: Its ``HELP`` line.
         leader: Whether only the leader exports it, so that standbys do not duplicate it.
     """

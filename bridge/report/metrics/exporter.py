@@ -116,10 +116,10 @@ class Metrics:
             self._lags.clear()
 
     def _count_completed_action(self, outcome: Outcome, report: CycleReport) -> None:
-        """Update the metrics on rollouts and on the delay of rotations for a completed action.
+        """Update the metrics for a completed action that mirrored a version or concerns a rollout.
 
-        The delay counts from when Vault created the version. It is not recorded for a Docker secret
-        that was created again, because its version was first mirrored long ago.
+        For a newly mirrored version, record how long ago Vault created it. Skip that if the Docker
+        secret was only created again, because its version was first mirrored long ago.
         """
         match outcome.action:
             case CreateSecret() as create if not outcome.message and REMADE not in create.labels:
@@ -197,8 +197,8 @@ class Metrics:
     def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:
         """Return the metrics that only the leader exports; empty if another bridge may lead.
 
-        During an outage of the swarm, a bridge with leased credentials exports their expiry times
-        instead, whether or not it led.
+        While the swarm is unreachable, return only the expiry times of leased credentials. Every
+        bridge that knows of such credentials exports them then, even a standby.
         """
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.
@@ -292,7 +292,7 @@ def _counter_family(metric: Metric, counters: Counters[Any]) -> CounterMetricFam
 
 
 def action_name(action: Action) -> str:
-    """Return an action's value for the ``action`` label, from a small fixed set."""
+    """Return the name of an action's type, such as "roll", for the metric label ``action``."""
     match action:
         case CreateSecret():
             return "create_secret"

@@ -24,10 +24,11 @@ from bridge.report.metrics.definitions import Metric
 
 @dataclass(frozen=True, slots=True)
 class RotationLag:
-    """How long after its creation in Vault a version reached each stage of its rotation.
+    """The time that a version took from its creation in Vault to reach the tasks.
 
-    The stages are: on its first task, and on all tasks. Only those that this process has measured
-    are present. The delay until mirroring is not kept here, since the Docker secret shows it.
+    There are two stages: the first task has the version, and all tasks have it. A stage is missing
+    if this process has not measured it. The time until the version was mirrored is not kept here,
+    since the Docker secret's creation time shows it.
 
     Attributes:
         rotation: Name of the version's rotation.
@@ -60,8 +61,9 @@ def state_metrics(
     """Yield the leader's metrics of secrets, services and leases.
 
     Args:
-        report: The latest cycle as the leader.
-        lags: This process's measurements of the newest versions.
+        report: The report of the latest cycle in which this bridge led.
+        lags: By secret name, how long the newest version took to reach the tasks, as far as this
+            process has measured it.
     """
     plan, world = report.plan, report.world
     if plan is None or world is None:
@@ -198,9 +200,9 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
 
 
 def _certificate_expiry(condition: Condition) -> float | None:
-    """Return when the certificate in use expires; None if the secret in use is no certificate.
+    """Return when a secret's certificate in use expires; None if it holds no certificate.
 
-    If no task has a version of the secret, the newest certificate counts.
+    If no task has a version of the secret, return the expiry of its newest certificate.
     """
     # After a change of source, another kind of credential may have the same number.
     certificates = tuple(lease for lease in condition.leases if lease.serial)
@@ -209,7 +211,7 @@ def _certificate_expiry(condition: Condition) -> float | None:
 
 
 def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[GaugeMetricFamily]:
-    """Yield the leader's metrics of Vault and of the bridge's own credential."""
+    """Yield the leader's metrics on Vault: availability, polling, and the bridge's login expiry."""
     if report.world is None:
         return
     view = report.world.vault

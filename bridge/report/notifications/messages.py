@@ -61,12 +61,13 @@ def recovery_message(
     instance: str,
     unresolved: Collection[ProblemSubject] = (),
 ) -> Message:
-    """Return the message that problems are resolved.
+    """Return the *recovered* notification, which says that reported problems are resolved.
 
     Args:
-        causes: The former reasons for each recovered secret or service; empty to announce that
-            the remaining problems are resolved.
-        unresolved: Secrets and services that still have a problem, so an incident must stay open.
+        causes: For each recovered secret or service, the reasons that its problems had. If it is
+            empty, the message only says that the remaining problems are resolved.
+        unresolved: The secrets and services that still have a problem. If there are any, the
+            message does not close the incident in a paging service.
     """
     descriptions = {
         _subject_name(subject): f"no longer {_TITLES[subject.event].lower()} ({', '.join(reasons)})"
@@ -125,7 +126,8 @@ def _secret_name(secret: str) -> str:
 def _description_lines(descriptions: Mapping[str, str]) -> list[str]:
     """Return a line for each secret or service with its description, up to ``MAX_LINES``.
 
-    If several all have the same description, return that description and one line with their names.
+    If there are several and their descriptions are all equal, return only two lines: the
+    description, and the list of names.
     """
     if len(descriptions) > 1 and len(set(descriptions.values())) == 1:
         return [next(iter(descriptions.values())), _name_list(sorted(descriptions))]
@@ -164,9 +166,11 @@ def _advice_for_problem(
 ) -> str:
     """Return the advice for a notification about one secret's problem.
 
-    If ``reason`` is the reason or cause of the secret's condition, the advice is the "To do" text
-    that ``status`` shows. That also applies to an expiring lease whose cause is known. Otherwise
-    the advice is the remedy for ``reason`` itself.
+    Usually ``reason`` is the reason or the root cause that ``status`` shows for the secret. The
+    advice is then the same "To do" text as in ``status``. That text is also used for an expiring
+    lease with a known root cause, such as a pause.
+
+    For any other ``reason``, return the steps for that reason alone.
     """
     condition = facts.conditions.get(secret)
     if condition is None:

@@ -31,9 +31,10 @@ _GLOBAL_REASONS = VAULT_UNAVAILABLE | {Reason.STATE_LOST, Reason.MANY_MISSING}
 
 @dataclass(frozen=True, slots=True, order=True)
 class ProblemSubject:
-    """The subject of a problem: a topic, and the secret and service that it concerns.
+    """The secret and service that have a problem, and the kind of notification for it.
 
     Attributes:
+        event: The kind of notification, such as ``failed`` or ``held``.
         secret: Name of the secret; empty for all secrets.
         service: Name of the service; empty for the whole secret.
     """
@@ -45,7 +46,9 @@ class ProblemSubject:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Problem:
-    """A lasting problem, which compares equal from cycle to cycle until it is resolved.
+    """A problem that lasts over several cycles, such as a failed service or a held secret.
+
+    Each cycle builds an equal object until the problem is resolved, so it is reported only once.
 
     Attributes:
         cause: A ``Reason``, or ``SWARM_UNAVAILABLE``.
@@ -88,9 +91,10 @@ class CycleFacts:
         happened: One-off events, in order.
         rolling: Secrets that are being rolled, whose state may still change.
         kinds: Source type by secret name; the remedy may depend on it.
-        first_end: A sentence naming the lease that expires first without renewals; empty if none.
+        first_end: A sentence that names the lease which would expire first if renewals stopped;
+            empty if no lease is in use.
         outage: Whether the swarm is unreachable while the bridge has leased credentials. Even a
-            standby reports that.
+            standby sends notifications about such an outage.
         conditions: The secrets' conditions by name, from which their next steps follow.
     """
 
@@ -132,9 +136,9 @@ def _is_rolling(condition: Condition) -> bool:
 
 
 def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
-    """Return the problems at the end of a cycle, with their descriptions.
+    """Return the problems to notify about after a cycle, each with its description.
 
-    After a cycle that failed, only that failure is known.
+    If the cycle failed, the states of the secrets are unknown, so only its failure is returned.
     """
     del instance
     if report.outage:
@@ -155,13 +159,13 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
 def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, str]:
     """Return the problems to notify about while the swarm is unreachable, with their descriptions.
 
-    There is always a problem with the topic ``HELD``. A receiver gets it only after the delay in
-    its ``held_after`` setting.
+    The outage itself is always a ``held`` problem. A receiver gets it only after the delay in its
+    ``held_after`` setting.
 
-    If a credential expires soon, or the expiry times are unknown, there is a second problem with
-    the topic ``LEASE_DANGER``, which is sent at once. The managers may just be electing a leader,
-    so this problem is left out until the outage has lasted longer than an election, unless a
-    credential would expire sooner than that.
+    A ``lease_danger`` problem, which is sent at once, is added if a credential expires soon or the
+    expiry times are unknown. At first the managers may only be electing a leader, so it is added
+    only after ``SWARM_ELECTION_TIMEOUT``. If a credential expires within that many seconds, it is
+    added without delay.
     """
     description = f"{error}. {describe_outage(outage)}"
     problems = {Problem(ProblemSubject(Topic.HELD, "", ""), SWARM_UNAVAILABLE): description}
@@ -194,7 +198,7 @@ def _problems_from_holds(
 def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:
     """Yield a problem for each secret and service with a stale deploy.
 
-    A repeated deploy yields an equal problem, so it is not reported again.
+    If the same deploy is repeated, the new problem equals the first, and gets no second message.
     """
     for notice in plan.notices:
         if notice.reason == Reason.STALE_DEPLOY:

@@ -15,10 +15,12 @@ failure. Once `db_v3` has been rolled out successfully, it gets *recovered*. The
   reported at once.
 - *Recovered* follows a reported problem once it is resolved and its secret is not rolling. If the
   cause persists elsewhere, it waits for ``min_interval``, so that one message covers many. If the
-  cause is a whole server, it waits until the server is back for all secrets.
-- A vanished lease is replaced at once, so no cycle may show it as a problem. Its message opens an
-  incident all the same, and *recovered* follows the rollout of the replacement.
-- Only the leader sends, except that every bridge reports the deadline in an outage of the swarm.
+  cause is an outage of Vault or the swarm, it waits until that is over for all secrets.
+- If Vault no longer has a credential's lease, the credential is replaced at once, so it may never
+  show up as a lasting problem. Its message opens an incident all the same, and *recovered* follows
+  the rollout of the replacement.
+- Only the leader sends messages. The exception is an outage of the swarm, in which every bridge
+  reports when the first credential expires.
 - A roll that fails again on a newer version gets another message.
 - If the clock is set back, times in the future count as now, so that nothing waits for hours.
 
@@ -51,12 +53,12 @@ class ReceiverState:
         began: When this process became the leader; None while it is not.
         since: When each current problem was first observed.
         words: The description of each current problem.
-        old: Inherited problems, which existed when this process became the leader.
+        old: The inherited problems: those that already existed when this process became the leader.
         told: Problems that were reported, or whose message is queued.
-        presumed: The inherited problems in ``told`` that this process did not report itself. It
-            assumes that the previous leader did.
-        over: When each reported problem's secret or service recovered. An entry stays until the
-            recovery is reported.
+        presumed: The inherited problems that count as reported only because the previous leader is
+            assumed to have reported them. They are also in ``told``.
+        over: For each secret or service with a reported problem, when it recovered. The entry is
+            removed once the recovery has been reported.
         sent: When the last message for each event and cause was sent.
         happened: One-off events that are not reported yet.
         partly_recovered: Whether problems were still open at the last *recovered* message, so that
@@ -118,10 +120,12 @@ def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
 def _with_inherited_problems(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> ReceiverState:
-    """Return the receiver's state for a process that has just become the leader.
+    """Mark all current problems as inherited, because this process has just become the leader.
 
-    All current problems are marked as inherited, since the previous leader may have reported them
-    already. So is a credential that no longer works, if its replacement is being rolled out.
+    The previous leader may have reported them already.
+
+    A revoked or expired credential is marked too, if its replacement is being rolled out. It may
+    not be among the current problems, but its recovery must still be reported.
     """
     inherited = set(state.since)
     for name in _secrets_with_lost_credential(facts) & facts.rolling:
@@ -143,9 +147,9 @@ def _start_notifying_in_outage(state: ReceiverState, facts: CycleFacts) -> Recei
 def _outage_recovery_messages(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[Message, ...]:
-    """Return the *recovered* message for an outage of the swarm that this bridge has reported.
+    """Return the *recovered* message that a standby sends when an outage of the swarm is over.
 
-    This is for a bridge that stands by after the outage, and so sends no other messages.
+    The result is empty unless this bridge has reported the outage to the receiver.
     """
     causes = {p.place: (p.cause,) for p in sorted(former.told) if p.cause == SWARM_UNAVAILABLE}
     if not causes or Topic.RECOVERED not in receiver.events:
@@ -164,7 +168,7 @@ def _clamp_times(state: ReceiverState, at: float) -> ReceiverState:
 
 
 def _without_repeated_events(happened: Iterable[OneOffEvent]) -> tuple[OneOffEvent, ...]:
-    """Keep only the latest event of each topic and secret, which bounds the backlog."""
+    """Keep only the latest event of each kind and secret, so that unsent events cannot pile up."""
     latest = {
         (one_off_event.event, one_off_event.secret): one_off_event for one_off_event in happened
     }
@@ -204,9 +208,11 @@ def _record_resolved_problems(
 ) -> ReceiverState:
     """Record the time at which each secret or service with a reported problem has recovered.
 
-    A secret in ``rolling`` is still being rolled out, and does not count as recovered yet, unless
-    its problem was one of all secrets, such as an outage. If a problem returns before its recovery
-    was reported, the recovery is forgotten.
+    A secret in ``rolling`` is still being rolled out, and does not count as recovered yet. The
+    exception is a problem that affected all secrets, such as an outage: its recovery counts at
+    once.
+
+    If a problem returns before its recovery was reported, the recovery is forgotten.
     """
     present = {problem.place for problem in state.since}
     resolved = {subject: since for subject, since in state.over.items() if subject not in present}
@@ -302,7 +308,11 @@ def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> se
 def _due_recoveries(
     receiver: Receiver, state: ReceiverState, at: float
 ) -> dict[ProblemSubject, tuple[str, ...]]:
-    """Return the recoveries that are due to be reported, each with its former causes."""
+    """Return the recovered secrets and services to report now, with their problems' causes.
+
+    If another secret or service still has the same cause, a recovery waits for the receiver's
+    ``min_interval``. If that cause affects all secrets, it waits until the cause is gone.
+    """
     reported = group_by_key((problem.place, problem) for problem in sorted(state.told))
     ongoing = {(problem.place.event, problem.cause) for problem in state.since}
     causes: dict[ProblemSubject, tuple[str, ...]] = {}

@@ -35,7 +35,7 @@ MAX_ROTATIONS_SHOWN = 6
 def rotations_of(
     versions: Sequence[SecretVersion], paths: Mapping[Source, object], in_use: Collection[str] = ()
 ) -> tuple[Rotation, ...]:
-    """Return the last rotations, newest first.
+    """Return a secret's latest rotations for the status page, newest first.
 
     Args:
         versions: Mirrored versions of one secret, newest first.
@@ -124,10 +124,10 @@ Axis = Callable[[float], float]
 
 
 def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
-    """Return the timeline; None if there is nothing to draw.
+    """Return the drawing of a secret's rotations over time; None if there are no rotations.
 
     Args:
-        rotations: Newest first, like their lanes.
+        rotations: Newest first. Each gets one row of the drawing, in this order.
     """
     if not rotations:
         return None
@@ -196,9 +196,9 @@ def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Ti
 
 
 def _overlap_band(overlap: TimeSpan, index: int, axis: Axis, now: float) -> OverlapBand:
-    """Return the timeline's box for a period in which two versions were both valid or in use.
+    """Return the box that marks on the timeline when two versions were both valid or in use.
 
-    The box covers the row of the newer version, at ``index``, and that of the older one below it.
+    The box covers two rows: the newer version's row at ``index``, and the older version's below it.
     """
     left, right = axis(overlap.since), axis(overlap.until or now)
     return OverlapBand(

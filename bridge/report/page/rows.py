@@ -58,7 +58,7 @@ class RowContext:
 
     @classmethod
     def of(cls, bridge_state: BridgeState) -> RowContext | None:
-        """Build the context from the latest cycle in which this bridge led; None without one."""
+        """Build the context from the latest cycle that this bridge led; None if there is none."""
         world = bridge_state.seen.world if bridge_state.seen else None
         if world is None:
             return None
@@ -79,7 +79,10 @@ class RowContext:
 
 
 def rows_of(conditions: Iterable[Condition], context: RowContext) -> list[Row]:
-    """Return a row for each secret, and for each tree with a problem that no banner shows."""
+    """Return the status page's rows: one for each secret, and one for each tree with a problem.
+
+    A tree gets no row if its problem is that Vault is unavailable, since a banner says that.
+    """
     trees = {tree.name for tree in context.desired.trees}
     return [
         row_of(condition, context)
@@ -120,8 +123,8 @@ def _name_of_vault_version(condition: Condition) -> VersionName | None:
 def _quarantine_note(condition: Condition, context: RowContext) -> str:
     """Return a note such as "v2 failed, rolled back" if the newest version is quarantined.
 
-    The note says "rolled back" only once no task has the version. It is empty for a synced secret,
-    and if Vault's current version is a different one.
+    The note says "rolled back" only once no task has the version. There is no note if the secret is
+    ``Synced``, or if the quarantined version is no longer Vault's current version.
     """
     if condition.state == State.SYNCED:
         return ""
@@ -177,7 +180,7 @@ def _page_section_of(condition: Condition, context: RowContext) -> Attention:
 
 
 def _is_shown_in_banner(condition: Condition, context: RowContext) -> bool:
-    """Return whether a banner already shows this condition's reason for all secrets."""
+    """Return whether a secret's reason is an outage of Vault that the page's banner shows."""
     return context.vault_away and condition.reason in VAULT_UNAVAILABLE
 
 
@@ -298,9 +301,11 @@ def _full_bar_seconds(lease: LeaseCondition, version: SecretVersion, context: Ro
 
 
 def vault_ui_url(address: str, source: Source) -> str:
-    """Return the URL of a path or role in Vault's UI; empty without an address or such a page.
+    """Return the URL of a KV path or role in Vault's UI.
 
-    The addresses are those of OpenBao and of Vault before 1.15; newer versions redirect them.
+    The result is empty if ``address`` is empty, or if the UI has no page for this type of source.
+
+    The URLs are those of OpenBao and of Vault before 1.15; newer versions redirect them.
 
     Args:
         address: ``vault.ui_address``, as in ``https://vault.example.net``; empty for no links.

@@ -33,7 +33,7 @@ from bridge.report.status.table import first_expiry_sentence
 
 @dataclass(frozen=True, slots=True)
 class Headline:
-    """The one-line summary, which says whether anything needs attention."""
+    """The sentence at the top of the status page, which says whether anything needs attention."""
 
     tone: Severity
     text: str
@@ -41,7 +41,7 @@ class Headline:
 
 
 def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
-    """Return the headline, which the most urgent problem determines."""
+    """Return the status page's headline, which names the most urgent problem if there is one."""
     if problem := health_problem(bridge_state.vitals, bridge_state.age):
         cause = problem.cause
         text = f"{cause[:1].upper()}{cause[1:]}. Restart it. Services keep what they have."

@@ -54,7 +54,10 @@ _RANKS = {symbol: rank for rank, symbol in enumerate(StatusSymbol)}
 
 
 def service_symbol(service: ServiceCondition) -> StatusSymbol:
-    """Return a service's status icon. A failing service is degraded even on the right version."""
+    """Return a service's status icon.
+
+    A failing service gets the icon for degraded, even if it has the version that it should have.
+    """
     # The released class `Dot` has no reason and no failure.
     if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
         return StatusSymbol.DEGRADED
@@ -65,14 +68,14 @@ def service_symbol(service: ServiceCondition) -> StatusSymbol:
 
 @dataclass(frozen=True, slots=True)
 class LifetimeBar:
-    """The remaining lifetime of a credential, if nobody renews it.
+    """A bar on the status page that shows how long a credential stays valid if nobody renews it.
 
     Attributes:
         ends: When the credential expires.
         left: The remaining share, from 0 to 1; None if the full duration is unknown.
         low: Whether so little of a lease is left that the page highlights the bar.
         static: Whether it is a static role's password, which Vault rotates at ``ends``.
-        noun: The word for the thing that expires; unused for a static role.
+        noun: The page's word for the thing that expires, such as "lease"; unused for a static role.
     """
 
     ends: float
@@ -130,11 +133,12 @@ class Rotation:
         mirrored: When its Docker secret was created.
         begun: When the first service was rolled to it.
         good: When every service had converged and baked on it.
-        ended: When it became unused, or its credential expired or was revoked.
-        both: The overlap: when this version and the previous one were both valid, or both in use.
+        ended: When the version became unused, or its credential expired or was revoked.
+        both: The period in which this version and the previous one were both valid, or both in use.
         aside: Whether it is quarantined, for all services or for one.
         unchanged: Whether the version repeats earlier content, and so is not a real rotation.
-        oldest_file: The file whose content is the oldest; None without ``files``.
+        oldest_file: For a secret with several ``files``, the one with the oldest content; otherwise
+            None.
     """
 
     version: int
@@ -215,7 +219,8 @@ class SecretDetails:
         leased: Whether its versions are credentials that expire.
         source: Its path or role in Vault.
         link: Its page in Vault's own user interface; empty if that is not configured.
-        still_needed: The warning against revoking a former value.
+        still_needed: The warning that a former value must not be revoked yet; None if there is no
+            such value.
     """
 
     remedy: str
@@ -240,15 +245,16 @@ class Row:
         is_current: Whether every service is known to be on Vault's current version; None if that
             version is not known.
         vault_version: None if Vault gave no answer.
-        created: When the running content was first written.
-        overdue: Whether the running content is older than ``max_age`` allows.
+        created: When the value that tasks have was first written.
+        overdue: Whether that value is older than ``max_age`` allows.
         lease: Remaining lifetime of the running version's credential; None if it has none.
         quiet: Whether to omit the message, because the secret is current or a banner shows it.
-        moved: Tasks on the newest version, and desired tasks; None unless it is being rolled.
-        services: The worst first.
-        details: None if the page does not contain them.
+        moved: How many tasks run on the newest version, and how many tasks are desired; None unless
+            the secret is being rolled out.
+        services: The secret's services, the one in the worst state first.
+        details: The details shown when the row is opened; None if this page omits them.
         setback: A note that the newest version failed or was rolled back; otherwise empty.
-        vault_name: The name of ``vault_version``; None if there is only its number.
+        vault_name: The name to show for Vault's current version; None to show only its number.
     """
 
     name: str
@@ -279,7 +285,7 @@ class Row:
 
     @property
     def search_text(self) -> str:
-        """The text that a search is matched against."""
+        """The text in which the page's search looks: the secret's name, services and reason."""
         names = (self.name, *(service.name for service in self.services), self.reason)
         return " ".join(names).lower()
 
@@ -330,10 +336,11 @@ class StatusLine:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Query:
-    """The search and filter of a request.
+    """The search text and section filter from the status page's URL.
 
     Attributes:
-        text: Each of its words must be in the name of the secret, of a service, or in the reason.
+        text: A row is shown only if each of these words occurs in the secret's name, in the name of
+            one of its services, or in its reason.
         standing: The only section to show; None for all sections.
         open: Names of the secrets whose details are requested.
     """
@@ -345,14 +352,15 @@ class Query:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class PageView:
-    """The whole page.
+    """The content of the whole status page.
 
     Attributes:
         tone: Severity of the headline.
         headline: The one-line summary.
         detail: One more sentence below the headline; may be empty.
         total: How many secrets there are.
-        all_details: Whether every row has its details; otherwise only the requested ones.
+        all_details: Whether every row includes its details. If not, only the rows named in
+            ``query.open`` do.
     """
 
     instance: str
@@ -374,7 +382,7 @@ class PageView:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceLine:
-    """A service on the status page, in the form of earlier releases. Use ``ServiceDetails``."""
+    """A service on the status page. Kept for compatibility; use ``ServiceDetails`` instead."""
 
     name: str
     state: State
@@ -389,7 +397,7 @@ class ServiceLine:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Lease:
-    """A lease on the status page, in the form of earlier releases. Use ``LeaseCondition``."""
+    """A lease on the status page. Kept for compatibility; use ``LeaseCondition`` instead."""
 
     version: int
     static: bool
@@ -412,7 +420,7 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class Dot:
-    """A service's name and state, in the form of earlier releases. Use ``ServiceCondition``."""
+    """A service's name and state. Kept for compatibility; use ``ServiceCondition`` instead."""
 
     name: str
     state: State

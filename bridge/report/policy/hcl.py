@@ -81,7 +81,7 @@ class VaultWrite:
 
     @classmethod
     def of(cls, path: str, **fields: str) -> VaultWrite:
-        """Return a write of these fields, in their order."""
+        """Build a ``vault write`` to ``path`` from keyword arguments, keeping their order."""
         return cls(path, tuple(fields.items()))
 
     @property

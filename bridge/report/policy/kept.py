@@ -28,11 +28,11 @@ _ROLE_PATHS = re.compile(r".+/(roles?|static-roles|issuer)/[^/]+|sys/mounts/.+/t
 def still_needed_rules(
     desired: Desired, vault: VaultSettings, swarm: SwarmView
 ) -> dict[str, tuple[Rule, ...]]:
-    """Return the Vault policy rules that only credentials from an earlier configuration need.
+    """Return the extra policy rules for credentials that an earlier configuration has left behind.
 
-    These credentials still exist, but the policy for the present configuration lacks their rules.
-
-    The keys are the names of the Docker secrets that hold those credentials.
+    The bridge must still be allowed to renew and revoke those credentials. Only the rules that the
+    policy for the present configuration lacks are returned, by the name of the Docker secret that
+    holds the credential.
     """
     granted = {rule.path for rule in all_bridge_rules(desired, vault)}
     configured = {secret.name: secret.source for secret in desired.secrets}

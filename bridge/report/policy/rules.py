@@ -34,15 +34,17 @@ def custody_policy_name(vault: VaultSettings) -> str:
 
 
 def pipeline_policy_name(vault: VaultSettings) -> str:
-    """Return the policy name for a pipeline, as in CI, that writes leased credentials to KV."""
+    """Return the name of the policy for a CI pipeline that writes leased credentials to KV."""
     return f"{vault.policy}-{PIPELINE}"
 
 
 def own_token_rules(vault: VaultSettings, role: str = "") -> tuple[Rule, ...]:
     """Return the policy rules that let the bridge inspect, renew and revoke its own token.
 
-    Vault's ``default`` policy grants these rights too, but a role may lack that policy. It does not
-    grant the lookup of the AppRole's secret id, which is the last rule for that login method.
+    Vault's ``default`` policy grants these rights too, but the bridge's role may lack that policy.
+
+    With AppRole, a last rule allows the lookup of the bridge's secret id. The ``default`` policy
+    does not grant that.
 
     Args:
         role: Name of the AppRole that the bridge has logged in as, if it is known.
@@ -90,7 +92,7 @@ def lease_rules(vault: VaultSettings) -> tuple[Rule, ...]:
 
 
 def signing_rules(vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the rules for signing the evidence; none if it is not signed."""
+    """Return the policy rules for signing the audit evidence; none without a transit key."""
     key = vault.transit
     if key is None:
         return ()
@@ -114,9 +116,10 @@ _TOKEN_TUNING = Rule(
 
 
 def token_role_rule(vault: VaultSettings) -> Rule | None:
-    """Return the policy rule that lets ``vault-bridge check`` read the role of custody tokens.
+    """Return the policy rule that lets ``vault-bridge check`` read the custody token role.
 
-    The result is None if custody tokens are not used.
+    That is the token role in Vault from which custody tokens are created. The result is None if
+    custody tokens are not used.
     """
     if vault.custody is None:
         return None
@@ -137,10 +140,10 @@ def token_role_command(vault: VaultSettings) -> str:
 
 
 def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the rules for leases that a configuration needs; empty if it has no leases.
+    """Return the policy rules for managing a configuration's leases; empty if it has none.
 
-    If only a pipeline issues credentials, the bridge does not get the right to create custody
-    tokens.
+    The right to create custody tokens is included only if the bridge issues credentials itself. It
+    is left out if all leased credentials come from a CI pipeline that writes them to KV.
     """
     if credential_issuing_rules(desired):
         return lease_rules(vault)
@@ -194,7 +197,10 @@ def all_bridge_rules(
 
 
 def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the whole policy as one text, whatever its size. Raises ``InexpressiblePolicy``."""
+    """Return the bridge's policy as one HCL text, even if that is too large for Vault.
+
+    Raises ``InexpressiblePolicy``.
+    """
     return policy_text(
         _policy_header_lines(desired, vault, vault.policy), all_bridge_rules(desired, vault)
     )
@@ -250,7 +256,10 @@ def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 
 
 def requester_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
-    """Return the policy of people who may write requests, by name; empty if requests are off."""
+    """Return the HCL of the policy for people who write requests to Vault, by policy name.
+
+    The result is empty if ``vault.requests`` is not set.
+    """
     name, rules = f"{vault.policy}-requester", requester_rules(desired.instance, vault)
     header = [
         f"For requests to the instance {desired.instance}: the policy {name}.",
@@ -267,7 +276,7 @@ def _policy_texts_by_name(
 
 
 def policies(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> dict[str, str]:
-    """Return all policies that the bridge needs by name, including that of custody tokens."""
+    """Return the HCL of the policies for the bridge's token and for custody tokens, by name."""
     custody = custody_hcl(desired, vault)
     return policy_parts(desired, vault, kept) | (
         {custody_policy_name(vault): custody} if custody else {}
@@ -288,7 +297,7 @@ def _policy_header_lines(desired: Desired, vault: VaultSettings, name: str) -> l
 def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
     """Return the HCL of the policy for custody tokens; empty if no such tokens are used.
 
-    The policy also covers the custody tokens that a pipeline creates.
+    The policy is also for the custody tokens of a CI pipeline that writes leased credentials to KV.
     """
     pipelines = (s.content.lease.role for s in desired.secrets if s.content.lease)
     pipeline_rules = (rule for role in pipelines for rule in kind_of(role).custody_rules(role))
@@ -302,11 +311,13 @@ def custody_hcl(desired: Desired, vault: VaultSettings) -> str:
 
 
 def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the policy for a pipeline, as in CI, that writes leased credentials to KV.
+    """Return the HCL of the policy for a CI pipeline that writes leased credentials to KV.
 
     The pipeline can neither read the KV path nor create a credential with its own token: it must
-    create a custody token for each credential. The result is empty if no secret gets its lease this
-    way, or if custody tokens are not used.
+    create a custody token for each credential.
+
+    The result is empty if no secret gets its credential from a pipeline, or if custody tokens are
+    not used.
     """
     leased = [secret for secret in desired.secrets if secret.content.lease]
     if not leased or vault.custody is None:
@@ -335,7 +346,7 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
 def setup_commands(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> tuple[str, ...]:
-    """Return the commands that write the policy, and create a login with it."""
+    """Return the shell commands that write the bridge's policies, and create its role or token."""
     names = list(policy_parts(desired, vault, kept))
     first = (
         f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
@@ -420,7 +431,10 @@ def _login_fields(
 
 
 def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
-    """Return the command that creates the bridge's role, or its token."""
+    """Return the ``vault`` command that creates the role that the bridge logs in as.
+
+    If the bridge uses a token file, the command creates a token instead.
+    """
     fields = _login_fields(desired, vault, kept)
     if not vault.auth.logs_in:
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))

@@ -62,8 +62,9 @@ checked() {
 def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return a shell script that sets up Vault for the bridge, to be reviewed and then run.
 
-    It contains the policies, so that exactly the reviewed text is written. With AppRole it enables
-    the method if it is missing. It creates no secret id. Raises ``InexpressiblePolicy``.
+    The script contains the text of the policies, so that exactly the reviewed text is written. If
+    the bridge logs in with AppRole, the script enables that auth method where it is missing, but
+    creates no secret id. Raises ``InexpressiblePolicy``.
     """
     by_name = policies(desired, vault, kept)
     roles = dict(_roles_to_check(desired, vault))
@@ -132,10 +133,11 @@ def _login_setup_lines(
 
 
 def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
-    """Yield comments for the setup script that tell an existing bridge how to keep its policy name.
+    """Yield comments for the setup script that say how to keep using the default policy name.
 
-    They are needed only if the script names the policy after the instance, and that differs from
-    the default name, which an existing installation may be using.
+    The script may name the policy after the instance, while an existing installation uses the
+    default name. The comments then tell the operator to set ``vault.policy``. In any other case
+    nothing is yielded.
     """
     if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
         yield (

@@ -12,11 +12,12 @@ from bridge.model.versions.version_name import VersionName
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class AliasSummary:
-    """One alias that exists in the swarm.
+    """An alias in the swarm, with the version that it holds and the services that use it.
 
     Attributes:
         file: Which of the secret's ``files`` it holds; None without ``files``.
-        version: The version that the alias holds; None for a hand-made value that matches none.
+        version: The version that the alias holds; None if it holds a hand-made value that equals no
+            version.
         services: Names of the services whose spec names it, sorted.
         restarts: Names of the services that the next deploy restarts, by moving them from a
             versioned Docker secret back to the alias; sorted.

@@ -27,7 +27,7 @@ def exit_code(plan: Plan | Forecast) -> Exit:
 def sync_exit_code(plan: Plan) -> Exit:
     """Return the exit code of ``sync``, which ignores hand-made secrets that are still in use.
 
-    The next deploy may replace those secrets, so they are only a warning.
+    Pipelines run ``sync`` before the deploy that may replace those secrets, so it only warns.
     """
     return exit_code(replace(plan, holds=_without_holds_for_hand_made_secrets(plan.holds)))
 
@@ -63,7 +63,8 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
 
     Args:
         name: Name of the secret; empty for all. Holds on all secrets always count.
-        back: Whether the command was ``rollback``. Only services that did not roll back count then.
+        back: Whether the command was ``rollback``. If so, only the services whose rollback has
+            failed or is held are kept.
     """
     conditions = tuple(c for c in plan.conditions if name in ("", c.name))
     names = {"", *(condition.name for condition in conditions)}

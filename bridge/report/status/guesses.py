@@ -13,10 +13,11 @@ from bridge.report.vault_status.obstacles import notes_on_guessed_workers
 def guessed_worker_warnings(
     conditions: Iterable[Condition], desired: Desired, swarm: SwarmView
 ) -> Iterator[str]:
-    """Yield a warning for each service that the bridge treats as a worker only by a guess.
+    """Yield a warning for each service that the bridge only guesses to be a worker.
 
-    If the guess is wrong, the service's exits with 0 may be failures. The warning is given only for
-    secrets with unused versions, since somebody might revoke those values. ``wait`` warns likewise.
+    The tasks of such a service exit with 0. If it is no worker, those exits may be failures, and
+    the former value may still be needed. So the warning is given only for secrets with unused
+    versions, which somebody might revoke. ``wait`` gives the same warning.
     """
     if not desired.rollout.guesses_workers:
         return

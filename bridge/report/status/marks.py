@@ -17,7 +17,7 @@ from bridge.model.text.times import parse_seconds_or_none, timestamp
 
 @dataclass(frozen=True, slots=True)
 class StoredNote:
-    """A note that an operator or the bridge has stored about a secret.
+    """A fact that the swarm stores about a secret, such as a pause, approval or quarantine.
 
     Attributes:
         at: When it was stored, seconds since the epoch; None if unknown.
@@ -35,7 +35,10 @@ class StoredNote:
 def stored_notes_of(
     name: str, versions: Iterable[SecretVersion], swarm: SwarmView
 ) -> tuple[StoredNote, ...]:
-    """Return the stored notes about a secret: first on the whole secret, then on each version."""
+    """Return a secret's pauses, requests, approvals, refusals and quarantines, for display.
+
+    The notes about the whole secret come first, and then those about each version.
+    """
     return (*_operator_notes(name, swarm), *_version_notes(versions, swarm))
 
 

@@ -62,10 +62,10 @@ class _Message:
 
 
 def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
-    """Yield each message once, and each secret's next step below the message of its cause.
+    """Yield the lines below the table of ``status``: messages, each followed by its "To do".
 
-    A cause that several secrets share, such as an outage, is one message. If a service waits for
-    the same reason as its secret, only the secret's message is yielded.
+    Secrets with the same message, as in an outage, share one line. If a service waits for the same
+    reason as its secret, only the secret's message is yielded.
     """
     return _message_lines(_all_messages(conditions, holds), _steps_in_one_line)
 
@@ -82,8 +82,11 @@ _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_B
 def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> Iterator[str]:
     """Yield the messages and next steps of many secrets, shortened for the overview of ``status``.
 
-    Each secret gets at most one message on the normal progress of its rollout, and only its first
-    step. All steps are shown for ``KindUnknown``, and for a hold on all secrets.
+    Each secret gets at most one message on the normal progress of its rollout, and only the first
+    of its advised steps. There are two exceptions, for which all steps are shown:
+
+    - ``KindUnknown``, whose first step only reads the service's log;
+    - a hold on all secrets, for which no ``status NAME`` could show the other steps.
     """
     messages = []
     with_progress = set()
@@ -186,10 +189,11 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
 
 
 def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
-    """Yield a message for each hold that the message of its secret's condition does not mention.
+    """Yield messages for the important holds that a secret's own message does not mention.
 
-    A failed revocation is always reported. For a secret in the state ``Degraded``, so are an
-    expiring lease and any hold that is not limited to one service.
+    A hold for a failed revocation is always important. If the secret is ``Degraded``, its message
+    is about the failure. Then a hold for an expiring lease is important too, and so is any hold on
+    the whole secret.
     """
     by_name = {condition.name: condition for condition in conditions}
     for hold in holds:
@@ -234,7 +238,10 @@ def _messages_of_condition(condition: Condition) -> Iterator[_Message]:
 
 
 def _without_repeated_sentences(text: str, shown: str) -> str:
-    """Remove from ``text`` the sentences that are also in ``shown``, except for its first one."""
+    """Remove from ``text`` the sentences that are also in ``shown``.
+
+    The first sentence of ``text`` is always kept.
+    """
     first, *further = text.split(". ")
     shown_sentences = shown.removesuffix(".").split(". ")
     return ". ".join(

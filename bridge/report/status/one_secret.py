@@ -1,4 +1,4 @@
-"""Prints one secret in full: versions, services, aliases, rolls and marks."""
+"""Prints one secret in full: its versions, services, aliases, rollouts and stored notes."""
 
 from __future__ import annotations
 
@@ -112,9 +112,10 @@ def print_secret_details(
 
 
 def _outranked_finding_lines(condition: Condition, printed: str) -> list[str]:
-    """Return the lines of "Also found": the findings that a more important finding hides.
+    """Return the lines that ``status NAME`` prints under the heading "Also found".
 
-    A finding whose message is already in ``printed`` is left out.
+    The condition of a secret or service shows only its most important finding. These lines show the
+    other findings, except those whose message is already in ``printed``.
     """
     findings = list(condition.outranked)
     for service in condition.services:

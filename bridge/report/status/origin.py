@@ -1,4 +1,4 @@
-"""Reports which bridge leads, and whether data on Vault comes from Vault, a bridge or the swarm."""
+"""Reports which bridge leads, and where a command got its data about Vault."""
 
 from __future__ import annotations
 
@@ -84,13 +84,15 @@ def print_vault_unreachable(error: str, console: Console) -> None:
 
 
 def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
-    """Return as JSON where the data about Vault comes from: ``vault``, ``bridge`` or ``swarm``.
+    """Return as JSON where a command got its data about Vault.
 
-    For a bridge's snapshot, ``as_of`` is the time of the oldest read in that snapshot.
+    The key ``from`` is ``vault`` if the command read Vault itself, ``bridge`` if it used the
+    snapshot of a bridge on this host, and ``swarm`` if it read only the swarm. For a snapshot,
+    ``as_of`` is the time of its oldest read.
 
     Args:
         snapshot: The Vault state from a local bridge; None if there is none.
-        asked: Without a snapshot, whether Vault was queried; otherwise the data is the swarm's.
+        asked: Whether the command read Vault itself; ignored if there is a snapshot.
     """
     if snapshot is None:
         return {"from": "vault" if asked else "swarm", "as_of": None}
@@ -100,7 +102,7 @@ def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> 
 def print_snapshot_age(
     snapshot: Snapshot | None, console: Console, now: float, *, command: str = "plan"
 ) -> None:
-    """Print that the data about Vault is a local bridge's snapshot, and how old it is."""
+    """Print that the data about Vault comes from the bridge on this host, and how old it is."""
     if snapshot is None:
         return
     queried = f", and Vault was asked for {snapshot.asked} more" if snapshot.asked else ""

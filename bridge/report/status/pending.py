@@ -27,10 +27,10 @@ def plan_as_shown_by_status(
     leader: str,
     obstacles: Mapping[str, str] | None = None,
 ) -> Plan:
-    """Adjust a plan for display by ``status``, which itself carries out nothing.
+    """Adjust a plan for ``status``, which shows the plan but does not carry it out.
 
-    If no bridge runs, each rollout that needs one is shown as held. If a secret has a pending
-    request, its message names the request and says who will carry it out.
+    If no bridge runs, each rollout that Swarm cannot finish alone is shown as held. If a secret has
+    a pending request, its message names the request and says who will carry it out.
 
     Args:
         requests: Operators' pending requests, by the name of the secret.
@@ -53,7 +53,10 @@ def plan_as_shown_by_status(
 
 
 def _held_if_bridge_needed(condition: Condition) -> Condition:
-    """Mark a secret's rollouts as held if they need a bridge. Call this when no bridge runs."""
+    """Show a secret's rollouts as held if they cannot finish without a bridge.
+
+    Call this only when no bridge runs.
+    """
     services = tuple(map(_service_held_if_bridge_needed, condition.services))
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:

@@ -66,7 +66,11 @@ def plan_summary(forecast: Forecast) -> str:
 
 
 def unchecked_values_sentence(forecast: Forecast) -> str:
-    """Return a sentence on how many values the plan has not checked; empty if there are none."""
+    """Return a sentence that counts the values whose fields and formats were not checked.
+
+    ``plan`` reads no values from Vault, so it cannot check them. The result is empty for a count of
+    0.
+    """
     count = forecast.counts["unverified"]
     if not count:
         return ""
@@ -78,7 +82,10 @@ def unchecked_values_sentence(forecast: Forecast) -> str:
 
 
 def concurrency_sentence(forecast: Forecast, max_in_flight: int) -> str:
-    """Return a sentence on how many services are rolled at once; empty if all are."""
+    """Return a sentence that says how many services are rolled at the same time.
+
+    The result is empty if the plan rolls no more than ``max_in_flight`` services.
+    """
     if forecast.counts["roll"] <= max_in_flight:
         return ""
     at_once = counted(max_in_flight, "service")
@@ -142,12 +149,12 @@ def _no_changes_line(forecast: Forecast) -> str:
 def print_plan(
     plan: Plan, forecast: Forecast, console: Console, *, max_in_flight: int, verbose: bool = False
 ) -> None:
-    """Print the changes, the holds with their reasons, and finally the counts.
+    """Print the output of ``plan``: the changes, the holds with their reasons, and a summary.
 
     Args:
         max_in_flight: Maximum number of services that are rolled at once.
-        verbose: Also print the bridge's own marks and renewals, a reason for each change, and every
-            service instead of counts.
+        verbose: Also print the bridge's internal actions, such as label updates and lease renewals,
+            and a reason for each change. List every service instead of counting them.
     """
     rows = [
         *_change_rows(forecast.changes, verbose=verbose),
@@ -253,7 +260,7 @@ def _waiting_rows(forecast: Forecast) -> Iterator[TerminalRow]:
 
 
 def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[TerminalRow]:
-    """Yield a row for each hold; unless verbose, secrets with the same cause share one."""
+    """Yield a row for each hold. Unless ``verbose``, secrets with the same cause share a row."""
     holds_by_cause: dict[tuple[str, ...], list[Hold]] = {}
     for hold in forecast.holds:
         subject = (hold.secret, hold.service) if verbose or hold.service else ()
@@ -270,7 +277,7 @@ def _hold_and_to_do_rows(
 ) -> Iterator[TerminalRow]:
     """Yield a row for each group of similar holds, followed by a row with its "To do" advice.
 
-    Advice that an earlier group has already shown is not repeated, and a mere wait gets none.
+    The advice is left out if an earlier group has shown the same, or if the hold ends by itself.
     """
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}

@@ -99,7 +99,7 @@ def _to_do_text(condition: Condition) -> str:
 
 
 def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
-    """Return the state of a generation, without the id of its lease and without its accessor."""
+    """Return a credential's state as JSON, without its lease id or its custody token's accessor."""
     return {
         "version": lease.version,
         "kind": str(lease.invalidated_by),
@@ -138,7 +138,8 @@ def print_status(
     """Print a table with a row for each secret and service, and messages below it.
 
     Secrets that need attention come first, and the first advised step for each is printed below the
-    table. If there are many secrets, a terminal shows only how many are up to date, not their rows.
+    table. If there are many secrets and the output is a terminal, those that are up to date are
+    only counted.
 
     Args:
         holds: The plan's holds, which are shown even if the secret has a worse state.
@@ -251,7 +252,7 @@ def _omitted_secrets_lines(count: int, shown: int) -> Iterator[str]:
 def _outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
-    """Yield which lease expires first, and when the bridge retries, while Vault is unavailable."""
+    """Yield two lines for an outage of Vault: the first lease to expire, and the next retry."""
     sentence = first_expiry_sentence(conditions, now)
     reasons = {*(condition.reason for condition in conditions), *(hold.reason for hold in holds)}
     if sentence and reasons & VAULT_UNAVAILABLE:
@@ -350,7 +351,10 @@ def _remaining_lease_time_text(condition: Condition, now: float) -> str:
 
 
 def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
-    """Return a line for each credential: its user, its earliest expiry, and the next action on it.
+    """Return a line for each of a secret's credentials.
+
+    The line names the credential's user, its earliest expiry, and what the bridge does with it
+    next, such as renewing it.
 
     Args:
         limits: Add lines that say when the lease reaches its maximum TTL, and when its custody

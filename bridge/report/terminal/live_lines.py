@@ -22,7 +22,7 @@ _SPARE_LINES = 2
 
 
 def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> Text:
-    """Return the live display, limited to the size of the terminal.
+    """Return the progress lines that a command redraws while it waits, cut to fit the terminal.
 
     Args:
         now: Seconds since the epoch.

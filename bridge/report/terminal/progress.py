@@ -33,8 +33,8 @@ class RollProgress:
         failed: Tasks that had the new secrets and failed.
         desired: Tasks that the service should have.
         targets: Ids of the new Docker secrets.
-        back: Whether the service is rolled back after a failure.
-        bakes: Whether all of its tasks are new, and must stay up for a while.
+        back: Whether the service is being rolled back after a failure.
+        bakes: Whether all tasks have the new secrets, and must now stay up for the bake.
         note: A short remark; may be empty.
         ended: When it was observed to have finished, seconds since the epoch; None until then.
         well: Whether it succeeded; meaningful once it has finished.
@@ -58,7 +58,7 @@ class RollProgress:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class LiveProgress:
-    """The work in progress after a cycle, and the rolls that finished in it.
+    """The rollouts and other work that a waiting command shows on the terminal after a cycle.
 
     Attributes:
         rolls: Services that are being rolled, by name.
@@ -86,7 +86,7 @@ class LiveProgress:
 def updated_progress(
     before: LiveProgress, report: CycleReport, instance: str, only: str = ""
 ) -> LiveProgress:
-    """Return the progress after one more cycle.
+    """Return the rollouts and waits to show on the terminal, updated from a cycle's report.
 
     Args:
         before: The result for the previous cycle.
@@ -228,7 +228,10 @@ def _most_relevant_condition(conditions: _ServiceConditions) -> ServiceCondition
 
 
 def _failure_cause(conditions: _ServiceConditions) -> ServiceCondition | None:
-    """Return the condition that explains why a roll did not succeed, preferring a failure."""
+    """Return the condition that explains why a service's rollout did not succeed.
+
+    A service has a condition for each of its secrets. One in the state ``Degraded`` is preferred.
+    """
     failed = (c for c in conditions.values() if c.state == State.DEGRADED)
     return next(failed, None) or _most_relevant_condition(conditions)
 
@@ -306,9 +309,9 @@ def _other_waiting_messages(
 
 
 def _replaced_credential_lines(conditions: Collection[Condition]) -> Iterator[str]:
-    """Yield a line for each replaced credential, with what the bridge does to it next.
+    """Yield a line for each replaced credential, with the bridge's next action, such as revoking.
 
-    These lines are shown only if nothing else is waited for.
+    The live display shows these lines only if the command waits for nothing else.
     """
     for condition in conditions:
         newest = max((lease.version for lease in condition.leases), default=0)
@@ -318,7 +321,9 @@ def _replaced_credential_lines(conditions: Collection[Condition]) -> Iterator[st
 
 
 def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool = False) -> str:
-    """Return a message on what continues after the command exits, and how to resume.
+    """Return the message of a command that exits before its rollouts have finished.
+
+    The message says which work continues without the command, and how to resume the rest.
 
     Args:
         why: Why the command exits, as a sentence.

@@ -91,13 +91,12 @@ def to_do(
     holds: Collection[Reason] = (),
     requests: RequestPath | None = None,
 ) -> str:
-    """Return the advice on a secret for a user with access only to Vault; empty if there is none.
-
-    ``holds`` are the reasons for which the secret is held. If one of them, such as a pause, would
-    still stop the rollout once the main problem is solved, the advice covers that too.
+    """Return the "To do" text for a user who can reach only Vault; empty if there is nothing to do.
 
     Args:
-        good: The version that ``vault kv rollback`` can restore, if any.
+        good: The number of a good version that ``vault kv rollback`` can restore, if any.
+        holds: The reasons for which the secret is held. A hold such as a pause would still stop the
+            rollout once the main problem is solved, so the text also says how to end it.
     """
     return VaultUserAdviser(condition, secret, good, requests).advice(holds).to_do
 
@@ -123,7 +122,8 @@ class VaultUserAdviser:
         Args:
             holds: The reasons of the secret's lasting holds, such as a pause or a closed window.
                 Its condition may show a worse problem instead.
-            awaited: For each thing that the secret's rotation waits for, the steps that remove it.
+            awaited: The steps for each obstacle that the secret's rotation waits for, such as a
+                missing service or a node that is down.
         """
         condition = self.condition
         gates = [
@@ -144,7 +144,7 @@ class VaultUserAdviser:
         return self.advice_from_steps(steps, cause)
 
     def advice_from_steps(self, steps: Steps, cause: Reason | None = None) -> Advice:
-        """Turn steps into advice, which says whom to ask for a step that the user cannot take."""
+        """Put steps into words, adding whom to ask for each step that the user cannot take."""
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
             # The reader can act without a look into the swarm.
@@ -190,7 +190,7 @@ class VaultUserAdviser:
         )
 
     def _sentence_with_vault_command(self, step: Step) -> str | None:
-        """Return a step with its ``vault`` command; None if it has none."""
+        """Return a step's sentence with the ``vault`` command for it; None if there is none."""
         if isinstance(step.action, Command):
             return self._sentence_with_vault_request(step, step.action)
         if self.secret is None:
@@ -217,11 +217,11 @@ class VaultUserAdviser:
         return None
 
     def _sentence_with_vault_request(self, step: Step, command: Command) -> str | None:
-        """Return the sentence for a step, with a write to Vault in place of its bridge command.
+        """Return a step's sentence with a write to Vault in place of its ``vault-bridge`` command.
 
-        That command needs access to the swarm, but the user can request the same by writing to the
-        path in ``lease.rotate_on`` or ``vault.requests``. The result is None if neither path
-        accepts this command.
+        The ``vault-bridge`` command needs access to the swarm. The user can request the same by
+        writing to the path in ``lease.rotate_on`` or ``vault.requests``. The result is None if
+        neither path accepts this command.
         """
         condition = self.condition
         rotate_on = self.secret.lease.rotate_on if self.secret else None

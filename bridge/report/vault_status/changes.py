@@ -36,9 +36,9 @@ _NO_MEMORY = Memory()
 
 
 class ChangeTracker:
-    """Finds the secrets whose status may have changed, by comparing a cycle with an earlier one.
+    """Finds the secrets whose status document may have changed since the previous call.
 
-    The caller may skip any number of cycles.
+    It compares the two cycles directly, so the caller need not pass every cycle in between.
     """
 
     def __init__(self) -> None:
@@ -58,7 +58,7 @@ class ChangeTracker:
         services.
 
         Args:
-            also: Keys of further secrets whose own status has changed.
+            also: The keys of further secrets to include, which the caller knows to have changed.
         """
         # The status uses neither the memory nor the clock: only the views' own times.
         after = Context(resolved, world, _NO_MEMORY, 0.0)
@@ -81,7 +81,7 @@ class ChangeTracker:
         )
 
     def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
-        """Return the secrets and services on which the status of the ``touched`` ones depends."""
+        """Return the secrets and services needed to rebuild the status of those in ``touched``."""
         return self._links.group_of(touched.keys | touched.shared)
 
     def _note_deletion_times(self, before: VaultView | None, after: VaultView) -> None:

@@ -111,9 +111,11 @@ def former_value_state(
 ) -> FormerValueState:
     """Return whether the value that services had before their present version may be revoked.
 
-    Only "unused" means yes. "in use" means that the value may still be needed, "unchanged" that
-    ``complete`` has the same value. "none" means that no former version is known, or that no
-    service uses the KV secret and no alias holds a former version.
+    - "unused": It may be revoked. No other result allows that.
+    - "in use": It may still be needed.
+    - "unchanged": The present version has the same value.
+    - "none": No former version is known. This is also the result for a KV secret that no service
+      uses, unless an alias holds a former version.
 
     Args:
         complete: The version that all services run and are healthy on; None if there is none.
@@ -131,7 +133,7 @@ def former_value_state(
 
 
 def _repeats_previous_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
-    """Return whether a version has the value that services had before it."""
+    """Return whether the version ``complete`` has the same value as the one that it replaced."""
     # After `vault kv rollback` the preceding version is the bad one, which was never proved.
     replaced = next(
         (v for v in versions if v.counts_as_working and v.identity != complete.identity), None
@@ -159,9 +161,10 @@ def replaced_version_number(
 ) -> int | None:
     """Return the number of the version whose value the latest finished rotation has replaced.
 
-    That is the latest working version with a different value. The result is None if there is no
-    such version, or if its number would mislead: it is hand-made, comes from another path, or is
-    from before the path was deleted and created again.
+    That is the newest version that has worked in the services, and whose value differs from that of
+    ``complete``. The result is None if there is no such version. It is also None if the number
+    would mislead, because the version is hand-made, comes from another path, or is from before the
+    path was deleted and created again.
 
     Args:
         complete: The version that all services run and are healthy on; None if there is none.
@@ -229,8 +232,8 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
 def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of all versions that have the same value as the version ``complete``.
 
-    That includes further Docker secrets which the command ``resync`` has made of the same Vault
-    version. Values that differ only in a trailing newline count as the same.
+    ``vault-bridge resync`` mirrors a Vault version again, into another Docker secret. Such
+    duplicates are included. Values that differ only in a trailing newline count as the same.
     """
     copies = [version for version in versions if version.identity == complete.identity]
     return set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
@@ -247,14 +250,16 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
 
 
 def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
-    """Return whether a KV version's failure must not be reported yet, as during its rollback.
+    """Return whether a KV version's failure is kept out of its status until services roll back.
 
-    Until a service has shown that it works without the version, ``wait`` must not advise a return
-    to the former value, which may have been revoked.
+    Once the failure is reported, ``wait`` advises a return to the former value. That value may have
+    been revoked, so a service must first show that it works without the failed version.
 
-    So the report waits while all services on which the version failed are still rolling back. If
-    the version is quarantined for all services, it waits while any service is rolling back. It also
-    waits in a cycle that withdraws the blame from the version, because the service is at fault.
+    The report is delayed in three cases:
+
+    - All services on which the version failed are still rolling back.
+    - The version is quarantined for all services, and any service is rolling back.
+    - This cycle withdraws the verdict against the version, because the service is at fault.
     """
     if failed.leased:
         return False

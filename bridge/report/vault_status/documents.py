@@ -43,7 +43,7 @@ class FreedValue:
     """A former value that a rotation has replaced, and that may now be revoked.
 
     Attributes:
-        name: Its name for people.
+        name: The text by which messages name the value, such as "the hand-made db_password".
         version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
     """
 
@@ -79,34 +79,40 @@ class SecretStatus:
     Attributes:
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete: The version that every task has and is healthy on.
-        former: State of the value that the current version replaces.
+        former: Whether the value that the current version replaces may be revoked. Only "unused"
+            means yes; see ``former_value_state``.
         kind: Source type, as in ``status --json``.
         since: The version that first had the current content. If v2 changed the value, and v3 and
             v4 repeat it, this is v2.
-        before_since: State of the value that ``since`` replaced.
-        through: The last version that repeats the content of ``since`` and still belongs to the
-            same rotation, because it was mirrored before that rotation was confirmed; None if
-            unknown.
-        fields: The fields of a KV source that the secret is made from; empty if it may use all.
+        before_since: Like ``former``, but about the value that the version ``since`` replaced.
+        through: The last version that only repeats the value of ``since``, but still counts as part
+            of the same rotation. That is so for versions that were mirrored before the rotation was
+            confirmed. None if unknown.
+        fields: The fields of a KV source that the secret is made from; empty if it may use any
+            field.
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
         created: When the content in use was first written; RFC 3339, like the other times.
         overdue: Whether that content is older than ``max_age``; None from an older bridge.
-        expires: When the credential in use stops working, although it is renewed.
-        cause: The reason from which ``to_do`` follows; None from an older bridge.
-        error: Only the cause of a failure, without the part of ``message`` that ``summary`` has.
-        replaced: The version whose value ``former`` is about, if its number is unambiguous.
-        freed: All values that may be revoked after the latest rotation; empty until they may, if
-            they are unknown, and from an older bridge.
+        expires: When the credential in use stops working, even if it is renewed until then.
+        cause: The root cause, on which the advice in ``to_do`` is based; None from an older bridge.
+        error: The error behind a failure. It is ``message`` without the part that ``summary``
+            already says.
+        replaced: The number of the version that had the former value; None if that is unknown or
+            ambiguous.
+        freed: All values that may be revoked after the latest rotation. It is empty while a former
+            value is still needed, or if the values are unknown. An older bridge leaves it empty
+            too.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
             None if the version number is enough to identify the Docker secret.
-        answers: Which write to ``rotate_on`` each credential fulfils. An entry has the credential's
-            number and the ``created_time`` of the last such write. The newest credential,
-            ``complete`` and each of ``failed`` are covered. None from an older bridge.
+        answers: For some credentials, the last write to ``rotate_on`` that each one fulfils. An
+            entry has the credential's number and the ``created_time`` of that write. There are
+            entries for the newest credential, for ``complete`` and for each of ``failed``. None
+            from an older bridge.
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
-        unchecked: Why ``precheck`` does not watch the credential in use, see ``UncheckedCause``.
+        unchecked: Why ``precheck`` does not test the credential in use, see ``UncheckedCause``.
         next_step: The first step of ``to_do`` in a few words; None from an older bridge.
         steps: ``to_do`` with each step as a line; empty from an older bridge.
     """
@@ -168,8 +174,9 @@ class SecretRow:
     """One secret's row in the output of ``list``. ``SecretStatus`` explains most fields.
 
     Attributes:
-        state: Not ``Synced`` while a rotation is unfinished, even if no service is affected.
-        overdue: None if it is unknown.
+        state: The secret's state. While a rotation is unfinished it is not ``Synced``, even if all
+            services are up to date.
+        overdue: Whether the value in use is older than ``max_age``; None if that is unknown.
     """
 
     secret: str
@@ -214,12 +221,12 @@ class TreeEntry:
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """The paths and trees that an instance mirrors.
+    """The document in Vault that lists the paths and trees which an instance mirrors.
 
     Attributes:
         paths: The names of the secrets, by ``MOUNT/PATH``.
-        unresolved: By name, the reason why a secret that a service asks for is not mirrored, or why
-            a tree fails.
+        unresolved: The reason for each name that has no status document. Such a name belongs to a
+            failing tree, or to a secret that a service asks for but that is not mirrored.
     """
 
     paths: dict[str, tuple[str, ...]]
@@ -229,7 +236,10 @@ class Index:
 
 @dataclass(frozen=True, slots=True)
 class TriggerEntry:
-    """The path of ``poll.trigger``, and the ``created_time`` of its last version that was read."""
+    """The KV path in ``poll.trigger``, to which a write makes the bridge read Vault at once.
+
+    ``seen`` is the ``created_time`` of the last write to that path that the bridge has read.
+    """
 
     mount: str
     path: str
@@ -246,14 +256,18 @@ class HeartbeatDocument:
         state: ``Running``, or why no document can be trusted: ``Stopped``, ``Failing``,
             ``Conflict``.
         writer: A random id of the writing process.
-        outdated: The keys of the documents that are not up to date, or ``ALL``.
+        outdated: The keys of the documents that are not up to date. If it contains ``ALL`` instead,
+            see ``outdated_names``.
         index_version: Changes whenever the index of mirrored paths does, so readers may cache the
             index.
         deadline: In an outage of the swarm, when the first credential in use expires; RFC 3339.
-        pages: The number of pages; 0 while one is outdated, None from a bridge that writes none.
-        poll_period: Seconds between two reads of a KV path at rest; None from an older bridge.
-        outdated_names: The keys that ``ALL`` stands for; None if it stands for every document.
-            They are one string, separated by spaces, since the audit log hashes each string.
+        pages: The number of documents that hold the rows for ``list``. It is 0 while any of them is
+            outdated, and None from a bridge that writes no such documents.
+        poll_period: Seconds between the bridge's regular reads of a KV path; None from an older
+            bridge.
+        outdated_names: The keys of the outdated documents if ``outdated`` contains ``ALL``; None
+            then means every document. The keys are joined with spaces into one string, since
+            Vault's audit log stores a hash for each string.
     """
 
     state: str

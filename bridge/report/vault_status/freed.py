@@ -55,7 +55,8 @@ def _last_retired_versions(
 
     Args:
         complete: The version that all services now run.
-        good: The working versions with a different value, newest first.
+        good: The versions that have worked in the services and whose value differs from that of
+            ``complete``, newest first.
     """
     if not good:
         return []

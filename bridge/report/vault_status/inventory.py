@@ -1,4 +1,4 @@
-"""Builds the rows of ``list``, and marks those that the bridge's heartbeat does not confirm.
+"""Builds the rows of ``list``, and marks those that may be out of date.
 
 Say that a row was written as `Synced`, and the bridge has stopped since. ``list`` then shows
 `Absent`: a row keeps its state only if a running bridge says that the row is up to date.
@@ -37,7 +37,8 @@ class InstanceListing:
     Attributes:
         message: Why the state is not ``RUNNING``.
         reported: The time of its last heartbeat, seconds since the epoch.
-        last_request: The answer to the latest request in Vault, or why none is read; else empty.
+        last_request: The bridge's answer to the latest request written to Vault, or why the bridge
+            reads no requests; empty if there is neither.
     """
 
     name: str
@@ -132,10 +133,11 @@ def unreadable_listing(name: str, verdict: WaitVerdict) -> InstanceListing:
 
 
 def with_only_overdue_rows(listing: InstanceListing) -> InstanceListing:
-    """Return the listing with only the secrets that are older than their ``max_age``, or may be.
+    """Return the listing with only the secrets whose value is older than their ``max_age``.
 
-    If the instance's bridge is absent or its status is out of date, only the secrets that are known
-    to be too old stay. The listing's own state then says that the others are in doubt.
+    Secrets for which that is unknown are kept too, as long as the instance is ``Running``. If its
+    bridge is absent or its status is out of date, they are dropped: the instance's own state then
+    shows that its secrets are in doubt.
     """
     shown = (True, None) if listing.state == RUNNING else (True,)
     return replace(listing, rows=tuple(row for row in listing.rows if row.overdue in shown))
@@ -144,7 +146,8 @@ def with_only_overdue_rows(listing: InstanceListing) -> InstanceListing:
 def rows_of(listing: InstanceListing) -> tuple[SecretRow, ...]:
     """Return the rows that ``list`` prints for an instance.
 
-    If there are none, and the bridge is absent or its status is out of date, one row says so.
+    An instance without rows gets one row with its own state and message, if its bridge is absent or
+    its status is out of date.
     """
     if listing.rows or listing.state == RUNNING:
         return listing.rows
@@ -160,7 +163,11 @@ def listings_exit_code(listings: Iterable[InstanceListing]) -> Exit:
 
 
 def row_exit_code(row: SecretRow) -> Exit:
-    """Return a row's exit code as ``status`` would, but count an overdue secret as held."""
+    """Return the exit code for one row of ``list``.
+
+    It is the code that ``status`` gives for the same state, except that an overdue secret gets the
+    code for held.
+    """
     if row.state == State.DEGRADED and row.reason == Reason.ROLL_FAILED:
         return Exit.ROLL_FAILED
     if row.reason in UNREACHABLE or row.state in (ABSENT, UNCONFIRMED):

@@ -1,4 +1,4 @@
-"""Adjusts the verdicts of ``wait`` for the time at which the bridge next reads the KV path.
+"""Adjusts the results of ``wait`` for the time at which the bridge next reads the KV path.
 
 Say that the bridge was denied a path, and the user corrects the policy and runs ``wait``. The
 status shows the old error until the next read, so ``wait`` must not fail on that error yet. A
@@ -40,7 +40,9 @@ def with_time_of_next_vault_read(
     *,
     started: float,
 ) -> WaitVerdict:
-    """Add to a result of ``wait`` when the bridge next reads the path, if that may change it.
+    """Tell the user of ``wait`` when the bridge next reads the path, if the result depends on it.
+
+    The time is added to the message of ``verdict``.
 
     Some holds, as for a denied path or a deleted version, may be gone at the next read. Such a hold
     is reported as ``UNCONFIRMED`` until the bridge has had time to read the path again.

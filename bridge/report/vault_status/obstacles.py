@@ -35,7 +35,7 @@ from bridge.report.terminal.rows import abbreviated_list
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """One thing that a rotation waits for.
+    """Something that a rotation waits for, such as a missing service or a node that is down.
 
     Attributes:
         step: ``steps`` as one text, for programs; None if there are no steps.
@@ -54,9 +54,9 @@ def _obstacle(text: str, *steps: Step, holds: bool = False) -> Obstacle:
 
 
 def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield the reasons why a rotation waits for a service: it is missing, or it is a job.
+    """Yield an obstacle for each listed service that is missing, and each job not yet updated.
 
-    A job counts only if updating it would run it again.
+    A job is an obstacle only if it waits because an update would run it again.
     """
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
@@ -81,11 +81,11 @@ def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iter
 
 
 def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each service that uses ``complete`` and is only guessed to be a worker.
+    """Yield a note for each service on a version that the bridge only guesses to be a worker.
 
-    Its tasks exit with 0, and only that guess keeps the exits from counting as failures. The note
-    does not delay the rotation. It asks the user to read the service's log before revoking
-    anything.
+    The tasks of such a service exit with 0. If the guess is wrong, those exits are failures. So the
+    note asks the user to read the service's log before revoking anything. It does not delay the
+    rotation.
     """
     users = swarm.services_by_secret.get(complete.id, ())
     for name in sorted(
@@ -103,7 +103,7 @@ def obstacles_from_zero_replicas(
     """Yield the reasons why a rotation waits for services that have 0 replicas.
 
     Each of these services uses a file of the new version that no task has run with yet. The version
-    cannot become good until one has.
+    cannot become good until a task has run with that file.
     """
     if newest.is_rollout_complete:
         return
@@ -203,10 +203,10 @@ def _obstacles_from_other_secrets(
 
 
 def hand_made_obstacle_of_condition(condition: Condition) -> Obstacle:
-    """Return why a former value cannot be revoked: a hand-made Docker secret may still hold it.
+    """Return the obstacle that a hand-made Docker secret may still hold a secret's former value.
 
-    It names the secret's own hand-made Docker secrets. If there are none, it names those of other
-    secrets from the same Vault path.
+    The obstacle names the hand-made Docker secrets that belong to this secret. If there are none,
+    it names those that belong to other secrets with the same Vault path.
     """
     own = [use for use in condition.hand_made if use.secret == condition.name]
     uses = own or condition.hand_made
@@ -262,9 +262,10 @@ def obstacle_for_hand_made_alias(names: Sequence[str], condition: Condition) -> 
 def _same_versions_used_by_other_secrets(
     former: Sequence[SecretVersion], swarm: SwarmView
 ) -> list[SecretVersion]:
-    """Return the versions in use that mirror the same Vault versions as those in ``former``.
+    """Return the Docker secrets through which other secrets still use the values in ``former``.
 
-    They belong to other secrets that were mirrored from the same path.
+    Several secrets may mirror the same Vault path. This secret may be done with a Vault version
+    while another one still uses it.
     """
     shared = {
         version.identity

@@ -27,7 +27,11 @@ _MAX_MESSAGE = 1000
 
 @dataclass(frozen=True, slots=True)
 class MeasuredRow:
-    """A row of ``list``, with its size in bytes and a checksum of its name to select its page."""
+    """A row of ``list``, with the two numbers needed to spread rows over documents in Vault.
+
+    These are the row's size in bytes, and the checksum of the secret's name, which selects the
+    document.
+    """
 
     row: SecretRow
     checksum: int
@@ -166,7 +170,10 @@ def _is_overdue(status: SecretStatus) -> bool | None:
 
 
 def _version_creation_time(status: SecretStatus) -> str | None:
-    """Return the date of the version in use, or of the mirrored one if no task has any."""
+    """Return when the version in use was created; None if the status document does not say.
+
+    If no task has a version of the secret, return when Vault's current version was created.
+    """
     number = status.running_version or status.vault_version
     if status.since and number == status.vault_version:
         return status.since.created

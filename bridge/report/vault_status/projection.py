@@ -71,11 +71,13 @@ class StatusDocuments:
     """The status that the bridge should publish in Vault after a cycle.
 
     Attributes:
-        documents: By path below the instance. A value is None if the secret's source was not read.
-            The stored document then stays, so that a restart does not rewrite every document,
-            but the heartbeat lists it as outdated.
+        documents: The documents by their path below the instance's folder. A secret's document is
+            None if the bridge has not read its source, as after a restart. Its stored document is
+            then left as it is, and the heartbeat lists it as outdated. This avoids rewriting every
+            document after each restart.
         annotations: For each KV source that exists, the summary to write into its metadata.
-        pages: The rows of ``list``, by path below the instance; empty while a source is unread.
+        pages: The documents that hold the rows of ``list``, by their path below the instance's
+            folder; empty until the bridge has read every source.
     """
 
     documents: Mapping[str, Index | SecretStatus | RequestsStatus | None]
@@ -86,10 +88,11 @@ class StatusDocuments:
 def build_status_documents(
     configured: Desired, world: World, plan: Plan, *, requests: RequestSettings | None = None
 ) -> StatusDocuments:
-    """Return all status documents, annotations and pages of an instance after a cycle.
+    """Return everything that the bridge should publish in Vault about its status after a cycle.
 
     Args:
-        requests: The setting ``vault.requests``. With it, next steps show how to write a request.
+        requests: The setting ``vault.requests``. If it is set, the advice in the documents shows
+            the ``vault`` command that writes a request.
     """
     desired = resolve_trees_and_labels(configured, world).desired
     entries = _status_parts_by_secret(desired, world, plan, plan.conditions, requests)
@@ -103,8 +106,9 @@ class _SecretStatusParts:
     """One secret's part of the status: its document, its row for ``list``, and its Vault paths.
 
     Attributes:
-        status, row: None while its source is unread.
-        annotated: Its source, if that is a KV path that exists.
+        status, row: None as long as the bridge has not read the secret's source.
+        annotated: The KV path whose custom metadata gets the secret's summary; None unless the
+            source is a KV path that exists.
     """
 
     status: SecretStatus | None
@@ -338,9 +342,11 @@ def _needs_no_attention(status: SecretStatus) -> bool:
 class _SecretStatusBuilder:
     """Derives one secret's status document from one cycle.
 
-    ``desired`` is None if the secret has left the configuration. ``world`` may hold only the
-    objects that are linked to this secret. Whatever this class reads from ``world``,
-    ``ChangeTracker`` must watch too, or the document goes stale.
+    ``desired`` is None if the secret was removed from the configuration. ``world`` may be reduced
+    to the services and secrets that are linked to this secret.
+
+    A document is rebuilt only when ``ChangeTracker`` finds a change. So if you make this class read
+    something new from ``world``, make ``ChangeTracker`` compare it too.
     """
 
     condition: Condition
@@ -410,9 +416,12 @@ class _SecretStatusBuilder:
     ) -> tuple[SecretStatus, list[Obstacle]]:
         """Report the former value as in use if a hand-made Docker secret may still hold it.
 
-        While a service uses one of this secret's own hand-made Docker secrets, no version is
-        reported as fully rolled out. If the rollout is otherwise idle, the hand-made Docker secrets
-        replace ``waits_for`` as the only thing that the rotation waits for.
+        Return the adjusted status, and the obstacles that the rotation waits for. If no rollout is
+        in progress or held, the hand-made Docker secrets are the only obstacle, in place of
+        ``waits_for``.
+
+        While a service uses a hand-made Docker secret that belongs to this secret, no version is
+        reported as fully rolled out.
         """
         condition = self.condition
         if not condition.hand_made:
@@ -527,19 +536,21 @@ class _SecretStatusBuilder:
         return tuple(sorted(fields_used(self.desired.content) or ()))
 
     def _failure_cause(self) -> str:
-        """Return only the error behind the failure in the secret's message; empty if none."""
+        """Return the error of the service whose failure the secret's message reports, or ""."""
         message = self.condition.message
         return next((s.error for s in self.condition.services if s.message == message), "")
 
     def _fulfilled_rotation_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
     ) -> Iterator[Version]:
-        """Yield for some credentials the latest rotation request that each one fulfils.
+        """Yield which write to the KV path in ``rotate_on`` each relevant credential fulfils.
 
-        A rotation request is a write to the KV path in ``rotate_on``. The credentials are the
-        newest one, the fully rolled out one (``complete``), and those that failed. Each result has
-        the credential's number and the write's ``created_time``. The bridge uses the same rule to
-        decide when to issue a credential, so ``wait`` cannot disagree with the bridge.
+        Such a write requests a new credential. The relevant credentials are the newest one, the
+        fully rolled out one (``complete``), and those that failed. Each result has the credential's
+        number, and the ``created_time`` of the latest write that it fulfils.
+
+        The bridge uses the same rule to decide when to issue a credential, so ``wait`` cannot
+        disagree with the bridge.
         """
         path = self.rotate_on
         document = self.world.vault.result_for(path) if path else None

@@ -18,13 +18,16 @@ REQUESTS = "requests"
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RequestsStatus:
-    """The document in Vault that says whether the bridge reads requests, and has its answers.
+    """The document in Vault that holds the bridge's answers to operators' requests.
+
+    It also says whether the bridge reads the path in ``vault.requests`` at all.
 
     Attributes:
         state: ``Reading``, ``Starting``, ``Unreadable`` or ``Off``.
         message: Why the state is not ``Reading``.
-        summary: The latest answer in one line. If Vault recently dropped requests before the bridge
-            read them, the answers that say so come first.
+        summary: The latest answer, in one line. Vault keeps a limited number of versions, so it may
+            drop a request before the bridge has read it. Recent answers that report such a loss are
+            put in front.
         answers: Newest first.
     """
 

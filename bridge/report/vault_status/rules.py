@@ -69,7 +69,8 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
     """Return the metadata paths of KV sources and trees, each with whether it is a glob.
 
     Args:
-        requests: Include the paths of ``rotate_on``.
+        requests: Also include the KV paths in ``lease.rotate_on``, to which a write requests a new
+            credential.
     """
     sources = desired.sources if requests else [secret.source for secret in desired.secrets]
     trees = {f"{tree.place.mount}/metadata/{tree.place.place}*": True for tree in desired.trees}

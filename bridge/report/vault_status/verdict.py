@@ -82,18 +82,20 @@ class WaitVerdict:
     """A result of ``wait``, with its message and the next steps.
 
     Attributes:
-        lasted: Seconds for which the result is known to have applied.
-        ends_in: Seconds until a hold lifts by itself, if that is known.
-        reached: Whether all tasks have the version, and only the former value is still in use.
-        revocable_value_text: The words for the value that may be revoked now, such as ``v6``; else
-            empty.
+        lasted: For how many seconds this result has been true, as far as is known.
+        ends_in: Seconds until a hold ends by itself, as when a window opens; None if unknown.
+        reached: Whether all tasks have the version, so that ``wait`` only waits for the former
+            value to become unused.
+        revocable_value_text: How messages name the value that may be revoked now, such as ``v6``;
+            empty if there is none.
         freed: All values that may be revoked; empty if the bridge does not list them.
             ``revocable_value_text`` names only the last of them.
         docker_name: The Docker secret that tasks have; None if the version number identifies it.
-        keep_former: Whether the former value must stay valid unless the result is ``DONE``.
-        is_imminent: Whether another verdict usually follows within moments.
+        keep_former: Whether the former value must be kept valid as long as the result is not
+            ``DONE``. It is False if a credential no longer works, or its revocation is failing.
+        is_imminent: Whether the result usually changes within moments.
         is_advancing: Whether a service rolls, bakes, or waits for its turn.
-        steps: ``to_do`` with each step as a line; empty if it is not split.
+        steps: ``to_do`` with each step as a line; empty if only ``to_do`` is available.
         at_first: A progress text that is shown in place of ``message`` until the result has lasted
             long enough to be final.
     """
@@ -128,10 +130,11 @@ class WaitGoal:
     Attributes:
         wanted: The awaited version; its ``created`` is empty for a generation of a role.
         current: Vault's current version; None for a role.
-        changed_elsewhere: Whether ``wanted`` changed a value in any instance, see
-            ``changes_a_value``.
-        is_request: Whether the path is only a ``rotate_on``. Messages then leave out its version
-            numbers, which readers would take for those of the credential.
+        changed_elsewhere: Whether ``wanted`` changed the value of a secret in any instance, not
+            only in the one being checked.
+        is_request: Whether the path holds no secret, and is only written to request a new
+            credential (``lease.rotate_on``). Messages then leave out the path's version numbers,
+            which readers would mistake for the credential's.
         age: Seconds between the write of ``wanted`` and the start of ``wait``; None if unknown.
     """
 
@@ -145,7 +148,7 @@ class WaitGoal:
 
     @property
     def is_recent(self) -> bool:
-        """Whether ``wanted`` may be the write that the user has just made."""
+        """Whether the awaited version is new enough to be what the user has just written."""
         return self.age is None or self.age <= RECENT_WRITE_SECONDS
 
     @property
@@ -160,13 +163,15 @@ class WaitGoal:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class InstanceDocuments:
-    """The documents of one instance; None for those that are missing or not understood.
+    """The documents that ``wait`` or ``list`` has read from Vault for one instance.
+
+    A document is None if it is missing or not understood.
 
     Attributes:
-        folder: ``MOUNT/PREFIX/INSTANCE``.
+        folder: The instance's folder in Vault, ``MOUNT/PREFIX/INSTANCE``.
         age: Seconds since the heartbeat was written.
-        answered: False until the heartbeat shows that the bridge saw ``wait``'s write to the
-            poll trigger.
+        answered: False while the bridge has not reacted to a write by ``wait`` to the path in
+            ``poll.trigger``. The heartbeat shows that reaction.
         now: Vault's time, seconds since the epoch.
     """
 
@@ -180,10 +185,10 @@ class InstanceDocuments:
 
 
 def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, WaitVerdict]:
-    """Return the verdict of ``wait`` on each secret that mirrors the awaited path, by name.
+    """Return the result of ``wait`` for each secret that mirrors the awaited path, by secret name.
 
-    A verdict on the whole instance, as when its bridge is absent, has the empty name. The result is
-    empty if a running instance does not mirror the path.
+    A result for the whole instance, as when its bridge is absent, has the key "". The dictionary is
+    empty if the instance is running, but does not mirror the path.
     """
     heartbeat, index = instance.heartbeat, instance.index
     absence = absent_bridge_verdict(instance)
@@ -209,10 +214,10 @@ def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, Wait
 
 
 def absent_bridge_verdict(instance: InstanceDocuments) -> WaitVerdict | None:
-    """Return the verdict ``AWAY`` if an instance has no working bridge; None if its bridge runs.
+    """Return the result ``AWAY`` of ``wait`` if an instance has no working bridge; otherwise None.
 
-    The heartbeat is then missing, late, dated in the future, or not ``Running``. None of the
-    instance's documents can be trusted.
+    A bridge counts as absent if its heartbeat is missing, late, dated in the future, or not
+    ``Running``. None of the instance's documents can be trusted then.
     """
     heartbeat = instance.heartbeat
     if heartbeat is None:
@@ -274,9 +279,9 @@ def _trees_covering_path(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
 
 
 def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
-    """Yield the secrets that a tree should create from a Vault path, but has not yet.
+    """Yield the secrets that a tree should create from a Vault path, but has not created yet.
 
-    Each comes as its name, and the result that ``wait`` reports for it.
+    Each item is the secret's name, and the result that ``wait`` reports for it.
     """
     for tree, name in _trees_covering_path(path, index):
         if name in index.unresolved or (tree.mirror_all and path not in index.paths):
@@ -292,7 +297,11 @@ def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[s
 
 
 def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
-    """Return whether the awaited version replaces, or may replace, any value in an instance."""
+    """Return whether the version that ``wait`` waits for changes any secret of an instance.
+
+    In doubt, the answer is yes. A write changes nothing if the fields that the secrets are made
+    from keep their values.
+    """
     statuses = filter(None, instance.secrets.values())
     return any(_replaces_a_value(goal, status) for status in statuses)
 
@@ -327,9 +336,9 @@ def _verdicts_by_secret(
 
 
 def _verdict_if_path_not_configured(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
-    """Return the result of ``wait`` if the secret is no longer configured with the awaited path.
+    """Return ``HELD`` for ``wait`` if the configuration no longer maps the path to this secret.
 
-    The result is None if it still is.
+    Return None if the secret is still configured with the awaited path.
     """
     moved = goal.current is not None and goal.path not in (status.source, status.rotate_on)
     if status.reason == Reason.LEASE_ENDING and status.cause in NOT_CONFIGURED:
@@ -363,9 +372,9 @@ def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> W
 
 
 def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
-    """Return the verdict for an awaited version that has failed.
+    """Return the result of ``wait`` when the awaited version has failed.
 
-    Waiting longer cannot help, so the verdict always has a next step.
+    Waiting longer cannot help, so the result always advises a next step.
     """
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
     if _is_superseded(goal, status) or has_successor:
@@ -478,9 +487,9 @@ def _unread_version_verdict(unseen: str, status: SecretStatus) -> WaitVerdict:
 def _superseded_version_verdict(
     goal: WaitGoal, status: SecretStatus, *, complete: bool
 ) -> WaitVerdict:
-    """Return the verdict for an awaited version that a later version has superseded.
+    """Return the result of ``wait`` when a later version has superseded the awaited one.
 
-    The later version may bring the former value back, so this verdict never calls a value unused.
+    The later version may bring the former value back, so this result never calls a value unused.
     """
     if complete and status.rollout == "held" and not goal.until_unused:
         # the status's advice is on the later version
@@ -522,7 +531,10 @@ def _complete_rotation_verdict(
 
 
 def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
-    """Return the verdict for a write that changed no value in use, as with a misspelt field."""
+    """Return the result of ``wait`` for a write that changed no value which tasks use.
+
+    That happens if the user misspells the name of a field, for example.
+    """
     steps = ["revoke nothing: tasks still use the value that they had before this write"]
     if status.fields:
         fields = " or ".join(f"`{name}`" for name in status.fields)
@@ -537,7 +549,7 @@ def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdic
 
 
 def _former_version_was_pruned(status: SecretStatus) -> bool:
-    """Return whether services had a former value whose Docker secrets are all pruned by now."""
+    """Return whether services had a former value, but its Docker secrets have all been removed."""
     return status.former == "none" and status.before_since == "unused" and bool(status.services)
 
 
@@ -563,7 +575,10 @@ def _incomplete_rotation_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVe
 
 
 def _is_requested_credential_issued(goal: WaitGoal, status: SecretStatus) -> bool:
-    """Return whether a credential, good or not, was issued for the awaited rotation request."""
+    """Return whether a credential was issued for the awaited write to the path in ``rotate_on``.
+
+    A credential that has failed counts too.
+    """
     return any(
         _fulfils_rotation_request(answer, goal.wanted, status) for answer in status.answers or ()
     )

@@ -78,11 +78,11 @@ def secret_summary(
     The line does not change while a rollout goes from task to task.
 
     Args:
-        failed: See ``failure_summary``; empty unless the current version has failed.
+        failed: The text that says where the current version has failed; empty if it has not failed.
         reason: Why the current version is held, if it is.
         in_use: The versions that tasks have.
-        has_current: Whether tasks have the current version. The numbers in ``in_use`` cannot tell,
-            since a deleted path counts from 1 again.
+        has_current: Whether tasks have the current version. Comparing numbers with ``in_use`` is
+            not enough, since Vault numbers versions from 1 again after a path was deleted.
         is_issuing: Whether a new credential is due, which has no number yet.
         name: The name of the current version, once it is mirrored.
     """
@@ -143,8 +143,8 @@ def _problem_text(status: SecretStatus, reason: Reason) -> str:
 def hidden_failures_suffix(condition: Condition) -> str:
     """Return a suffix such as "; api is failing" for the summary line of a secret.
 
-    It names the failing services whose own state shows something else. It is empty if there are
-    none.
+    It names the services that are failing although their state does not say so, because a more
+    important finding is shown instead. It is empty if there are no such services.
     """
     names = [service.name for service in condition.services if service.hidden_failure]
     if not names:
@@ -153,7 +153,11 @@ def hidden_failures_suffix(condition: Condition) -> str:
 
 
 def credential_warnings_suffix(condition: Condition) -> str:
-    """Return a summary's suffix on credentials that are not revoked, or not checked."""
+    """Return a suffix for a secret's summary line that warns about its credentials; may be empty.
+
+    It names the former credentials whose revocation has failed. It also says if ``precheck`` does
+    not test the credential in use.
+    """
     text = ""
     for credential in condition.unrevoked:
         if credential.user:
