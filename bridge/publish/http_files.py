@@ -68,7 +68,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     """Return the server's TLS context, which requires TLS 1.2 or newer.
 
     Raises:
-        BadWebFile: One of the files cannot be used, or they do not belong together.
+        UnusableHttpServerFile: One of the files cannot be used, or they do not belong together.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -108,7 +108,7 @@ class Token:
     """The token that requests must contain; it is compared in constant time.
 
     Raises:
-        BadWebFile: The file cannot be read, or is empty.
+        UnusableHttpServerFile: The file cannot be read, or is empty.
     """
 
     def __init__(self, file: str) -> None:

@@ -47,7 +47,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
 
     A bridge is ready if all of this is true:
 
-    - It has not refused a changed configuration.
+    - It runs with the latest configuration, and has not refused it as invalid.
     - Its main loop is alive, and its latest cycle succeeded.
     - It has read Vault, or knows that Vault is unavailable.
     - No secret has a problem that needs an operator.

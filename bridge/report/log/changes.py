@@ -57,7 +57,7 @@ class StateLog:
         self._rotations: dict[str, str] = {}
 
     def mark_as_logged(self, outcome: Outcome) -> None:
-        """Remember that an action for a secret was refused, and that this has been logged.
+        """If an action for a secret was refused, remember that the refusal has been logged.
 
         The next plan holds the secret for the same reason. That hold then gets no second log line.
         """
@@ -69,7 +69,7 @@ class StateLog:
     def log_changes(self, plan: Plan) -> None:
         """Log the states, holds and warnings that have changed since the previous plan.
 
-        If a secret's state has the same reason as one of its holds, only the hold is logged.
+        If a secret is ``Held`` for the same reason as one of its holds, only the hold is logged.
         """
         self._rotations = {c.name: c.rotation for c in plan.conditions if c.rotation}
         holds = {(h.secret, h.service, str(h.reason)): h for h in plan.holds if not h.waits}

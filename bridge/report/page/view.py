@@ -137,8 +137,7 @@ class Rotation:
         both: The period in which this version and the previous one were both valid, or both in use.
         aside: Whether it is quarantined, for all services or for one.
         unchanged: Whether the version repeats earlier content, and so is not a real rotation.
-        oldest_file: For a secret with several ``files``, the one with the oldest content; otherwise
-            None.
+        oldest_file: Which of the secret's ``files`` has the oldest content; None without ``files``.
     """
 
     version: int

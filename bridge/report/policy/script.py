@@ -135,9 +135,9 @@ def _login_setup_lines(
 def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
     """Yield comments for the setup script that say how to keep using the default policy name.
 
-    The script may name the policy after the instance, while an existing installation uses the
-    default name. The comments then tell the operator to set ``vault.policy``. In any other case
-    nothing is yielded.
+    They are yielded only if the script names the policy after the instance, and that differs from
+    the default name. An existing installation may be using the default name, so the comments tell
+    its operator to set ``vault.policy``.
     """
     if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
         yield (

@@ -62,7 +62,7 @@ class _Message:
 
 
 def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
-    """Yield the lines below the table of ``status``: messages, each followed by its "To do".
+    """Yield the secrets' messages, with each secret's "To do" below the message of its cause.
 
     Secrets with the same message, as in an outage, share one line. If a service waits for the same
     reason as its secret, only the secret's message is yielded.

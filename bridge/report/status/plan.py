@@ -68,8 +68,8 @@ def plan_summary(forecast: Forecast) -> str:
 def unchecked_values_sentence(forecast: Forecast) -> str:
     """Return a sentence that counts the values whose fields and formats were not checked.
 
-    ``plan`` reads no values from Vault, so it cannot check them. The result is empty for a count of
-    0.
+    ``plan`` reads no values from Vault, so it cannot check them. The result is empty if there are
+    no such values.
     """
     count = forecast.counts["unverified"]
     if not count:

@@ -252,7 +252,7 @@ def _omitted_secrets_lines(count: int, shown: int) -> Iterator[str]:
 def _outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
-    """Yield two lines for an outage of Vault: the first lease to expire, and the next retry."""
+    """Yield up to two lines on an outage of Vault: the first lease to expire, and the next read."""
     sentence = first_expiry_sentence(conditions, now)
     reasons = {*(condition.reason for condition in conditions), *(hold.reason for hold in holds)}
     if sentence and reasons & VAULT_UNAVAILABLE:

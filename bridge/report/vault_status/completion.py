@@ -258,7 +258,7 @@ def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool
     The report is delayed in three cases:
 
     - All services on which the version failed are still rolling back.
-    - The version is quarantined for all services, and any service is rolling back.
+    - The version is quarantined for all services, and any of the secret's services is rolling back.
     - This cycle withdraws the verdict against the version, because the service is at fault.
     """
     if failed.leased:

@@ -96,8 +96,8 @@ class SecretStatus:
         overdue: Whether that content is older than ``max_age``; None from an older bridge.
         expires: When the credential in use stops working, even if it is renewed until then.
         cause: The root cause, on which the advice in ``to_do`` is based; None from an older bridge.
-        error: The error behind a failure. It is ``message`` without the part that ``summary``
-            already says.
+        error: Only the error behind a service's failure, without the part of ``message`` that
+            ``summary`` already says; empty if there is none.
         replaced: The number of the version that had the former value; None if that is unknown or
             ambiguous.
         freed: All values that may be revoked after the latest rotation. It is empty while a former

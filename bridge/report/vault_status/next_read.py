@@ -40,9 +40,9 @@ def with_time_of_next_vault_read(
     *,
     started: float,
 ) -> WaitVerdict:
-    """Tell the user of ``wait`` when the bridge next reads the path, if the result depends on it.
+    """Return a result of ``wait`` whose message says when the bridge next reads the path.
 
-    The time is added to the message of ``verdict``.
+    The time is added only if that read may change the result, and the bridge polls slowly.
 
     Some holds, as for a denied path or a deleted version, may be gone at the next read. Such a hold
     is reported as ``UNCONFIRMED`` until the bridge has had time to read the path again.

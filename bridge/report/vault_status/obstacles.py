@@ -81,7 +81,7 @@ def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iter
 
 
 def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each service on a version that the bridge only guesses to be a worker.
+    """Yield a note for each service that has ``complete`` and is only guessed to be a worker.
 
     The tasks of such a service exit with 0. If the guess is wrong, those exits are failures. So the
     note asks the user to read the service's log before revoking anything. It does not delay the

@@ -172,7 +172,8 @@ def _is_overdue(status: SecretStatus) -> bool | None:
 def _version_creation_time(status: SecretStatus) -> str | None:
     """Return when the version in use was created; None if the status document does not say.
 
-    If no task has a version of the secret, return when Vault's current version was created.
+    If no task has a version of the secret, Vault's current version counts. If the current version
+    only repeats earlier content, its time is that of the first version with that content.
     """
     number = status.running_version or status.vault_version
     if status.since and number == status.vault_version:

@@ -297,10 +297,11 @@ def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[s
 
 
 def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
-    """Return whether the version that ``wait`` waits for changes any secret of an instance.
+    """Return whether the version that ``wait`` waits for replaces any value in an instance.
 
-    In doubt, the answer is yes. A write changes nothing if the fields that the secrets are made
-    from keep their values.
+    The answer is also yes while that cannot be ruled out, as during the rollout. A write replaces
+    nothing if the fields that the secrets are made from keep their values, or if there was no
+    former value.
     """
     statuses = filter(None, instance.secrets.values())
     return any(_replaces_a_value(goal, status) for status in statuses)
