@@ -77,7 +77,7 @@ def wait_for_request(
         outlasts_rollouts: Whether the timeout starts anew while a service rolls or bakes.
 
     Raises:
-        WishRefused: The bridge refused the request.
+        RequestRefused: The bridge refused the request.
         NotFollowed: The request was not carried out in time.
     """
     clock = clock or Clock()
@@ -234,7 +234,7 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
     """Return a secret's pending request, or without a name any pending ``resume``.
 
     Raises:
-        WishRefused: The bridge refused the request.
+        RequestRefused: The bridge refused the request.
     """
     resumed = (n for n, pending in view.wishes.items() if pending.do == RequestCommand.RESUME)
     request = view.wishes.get(name or next(resumed, ""))

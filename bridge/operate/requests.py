@@ -251,7 +251,7 @@ class Operator:
                 version that is usable and has other content.
 
         Raises:
-            WishRefused: There is no such version in the swarm, or none is usable.
+            RequestRefused: There is no such version in the swarm, or none is usable.
         """
         view, fresh = self._read_vault_then_swarm(name)
         versions = self._versions_of_secret(view, name)
@@ -313,7 +313,8 @@ class Operator:
             more: Further secrets. A service gets the versions of all in one update.
 
         Raises:
-            WishRefused: No version is set aside, no roll is blocked, and no service was moved away.
+            RequestRefused: No version is set aside, no roll is blocked, and no service was moved
+                away.
         """
         view = self._read_swarm()
         by_secret = {each: self._versions_of_secret(view, each) for each in (name, *more)}
@@ -354,7 +355,7 @@ class Operator:
             first: Revoke it before services are rolled, since a leak is worse than an outage.
 
         Raises:
-            WishRefused: It is not a leased credential, or services could not follow.
+            RequestRefused: It is not a leased credential, or services could not follow.
         """
         view = self._read_swarm()
         versions = self._versions_of_secret(view, name)
@@ -391,7 +392,7 @@ class Operator:
         """Request that the current version is recreated with the present configuration.
 
         Raises:
-            WishRefused: It is a leased credential, or no longer in the configuration.
+            RequestRefused: It is a leased credential, or no longer in the configuration.
         """
         view = self._read_swarm()
         versions = self._versions_of_secret(view, name)
@@ -422,7 +423,7 @@ class Operator:
             outside_windows: Also let it pass closed windows. This needs a name.
 
         Raises:
-            WishRefused: Nothing waits for an approval.
+            RequestRefused: Nothing waits for an approval.
         """
         is_plain = bool(name) and not (all_waves or outside_windows)
         if not is_plain:
@@ -575,7 +576,7 @@ class Operator:
         """Release a secret that is no longer in the configuration.
 
         Raises:
-            WishRefused: It is in the configuration, or a service needs it from a tree.
+            RequestRefused: It is in the configuration, or a service needs it from a tree.
         """
         if any(secret.name == name for secret in self._desired.secrets):
             raise RequestRefused(f"{name} is in the configuration: take it out there first")

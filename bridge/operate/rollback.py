@@ -139,7 +139,7 @@ def _rollback_target(
     """Return the default target, or else the withheld version that the refusal is about.
 
     Raises:
-        WishRefused: There is neither.
+        RequestRefused: There is neither.
     """
     target = default_rollback_target(versions, pending, vault_is_ahead=vault_is_ahead)
     target = target or previous_unfailed_version(versions, pending, vault_is_ahead=vault_is_ahead)

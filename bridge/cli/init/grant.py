@@ -196,7 +196,8 @@ def open_vault_setup(
         connection: How this command reaches Vault; by default as the bridge does.
 
     Raises:
-        Differs: Something differs in Vault, or an existing credential belongs to another role.
+        ConflictsWithExisting: Something differs in Vault, or an existing credential belongs to
+            another role.
         VaultError: Vault gives no usable answer, or denies the request.
     """
     from bridge.report.policy.rules import login_role, setup_writes
