@@ -15,7 +15,7 @@ from bridge.cli.examples import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit
-from bridge.report.log.schema import event_table, field_table, log_schema
+from bridge.report.log.schema import log_event_table_lines, log_field_table_lines, log_schema
 from bridge.report.metrics.definitions import METRICS, Metric
 from bridge.report.policy.engine import engine_calls_table, haproxy_config
 from bridge.setup.stack import documented_stack_text
@@ -278,14 +278,14 @@ def _log() -> Iterator[str]:
     yield ""
     yield "## Fields"
     yield ""
-    yield from field_table()
+    yield from log_field_table_lines()
     yield ""
     yield "## Events"
     yield ""
     usual = "`secret`, `version`, `rotation`, `reason`, `message`"
     yield f'In the last column, "standard" stands for {usual}.'
     yield ""
-    for row in event_table():
+    for row in log_event_table_lines():
         yield row.replace(f"| {usual} |", "| standard |")
 
 

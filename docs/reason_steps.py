@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from bridge.model.advice.sentences import operator_sentence, steps_as_paragraph
+from bridge.model.advice.sentences import step_sentence_with_command, steps_as_paragraph
 from bridge.model.advice.step import Step
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.cycle.ranks import FIRST_SECRET_RANK, Rank
@@ -32,6 +32,6 @@ def _rank_list(title: str, ranks: list[Rank]) -> str:
 def _sentence(step: Step) -> str:
     if step.page:
         step = replace(step, text=f"[{step.text}](../{step.page})", page=None)
-    text = operator_sentence(step, "NAME", "")
+    text = step_sentence_with_command(step, "NAME", "")
     kinds = step.needs.value if step.needs else ", ".join(f"`{kind}`" for kind in step.kinds)
     return f"({kinds}) {text}" if kinds else text

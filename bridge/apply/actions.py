@@ -63,7 +63,7 @@ from bridge.model.cycle.actions import (
     SwitchAlias,
     TendGeneration,
     WakeUpdater,
-    action_key,
+    backoff_key_of,
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, only_renews
@@ -71,7 +71,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_extra_files
 from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.stored.refusals import ContentVerdict
-from bridge.model.stored.replaced import write_replaced
+from bridge.model.stored.replaced import write_replaced_versions
 from bridge.model.swarm.fingerprint import fingerprint
 from bridge.model.swarm.spec import scaled_to_zero, spec_with_swaps
 from bridge.model.swarm.view import SwarmView, group_by_key
@@ -196,13 +196,13 @@ class Applier:
             for note in self._copies.plan_label_copy_updates(view):
                 if stopping() or self._clock() >= now + COPY_SECONDS:
                     return
-                if action_key(note) in self._copy_retry_at:
+                if backoff_key_of(note) in self._copy_retry_at:
                     continue
                 outcome = self._run_action_catching_errors(
                     note, partial(self._copies.apply_label_copy_update, note)
                 )
                 if outcome.result == Result.FAILED:
-                    self._copy_retry_at[action_key(note)] = now + COPY_RETRY_DELAY
+                    self._copy_retry_at[backoff_key_of(note)] = now + COPY_RETRY_DELAY
                     self._on_outcome(outcome)
 
     keep_copies = update_label_copies  # released name
@@ -237,7 +237,7 @@ class Applier:
         has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
         self._mirror_seconds = MIRROR_SECONDS_WHILE_QUEUED if has_queue else MIRROR_SECONDS
         self._mirror_deadline = None
-        for chain in sorted(chains, key=_priority_of):
+        for chain in sorted(chains, key=_execution_order_of):
             if self._clock() >= deadline:
                 break
             removals += isinstance(chain[0], RemoveSecret)
@@ -367,9 +367,7 @@ class Applier:
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
         labels = labels | labels_naming_equal_secrets(self._swarm, action, data, comparer)
         if action.content.lease:
-            labels |= self._lease_manager.label_for_where_role_creates_users(
-                action.content.lease.role
-            )
+            labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
         dates = content_dates_of(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()
@@ -381,7 +379,7 @@ class Applier:
         if since:
             labels[CONTENT_ORIGIN] = since.write()
         if replaced := versions_replaced_by(action, since, data, comparer):
-            labels[REPLACES] = write_replaced(replaced)
+            labels[REPLACES] = write_replaced_versions(replaced)
         return replace(self._create_docker_secrets(action, data, labels), content_dates=dates)
 
     def _create_docker_secrets(
@@ -403,7 +401,11 @@ class Applier:
         The action is done if the existing Docker secret is this version with this content. It is
         refused if only the content differs. Otherwise the next cycle decides again.
         """
-        existing = [s for s in self._swarm.secrets() if _has_name(s, action.docker_name)]
+        existing = [
+            s
+            for s in self._swarm.secrets()
+            if _has_secret_name_ignoring_case(s, action.docker_name)
+        ]
         labels = (existing[0]["Spec"].get("Labels") or {}) if existing else {}
         ours = origin_of(labels) == origin_of(action.labels)
         if not existing or not ours or labels.get(REMADE) != action.labels.get(REMADE):
@@ -509,7 +511,7 @@ class Applier:
         return Outcome(action, Result.DONE)
 
 
-def _priority_of(chain: Chain) -> int:
+def _execution_order_of(chain: Chain) -> int:
     """Return the sort key that says when a sequence of actions is carried out.
 
     Renewals come first, then all other actions, then mirroring, and issuing comes last. Sequences
@@ -550,6 +552,6 @@ def _failure_reason(error: BridgeError) -> Reason:
             return Reason.TRYING_AGAIN
 
 
-def _has_name(raw: dict[str, object], name: str) -> bool:
+def _has_secret_name_ignoring_case(raw: dict[str, object], name: str) -> bool:
     spec = raw.get("Spec")
     return isinstance(spec, dict) and str(spec.get("Name")).lower() == name.lower()

@@ -171,7 +171,7 @@ class AliasSwitcher:
 
     def _version_has_content(self, version: SecretVersion, data: FileContents) -> bool:
         """Return whether a version holds ``data``; removed Docker secrets are not compared."""
-        if data.keys() != version.as_created.files.keys():
+        if data.keys() != version.as_stored_in_labels.files.keys():
             return False
         available = version.available_files
         return has_content(self._swarm, available, {file: data[file] for file in available})

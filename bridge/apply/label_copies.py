@@ -170,7 +170,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         labels = _spec_labels(self._swarm.secret(alias.id))
         label, text = FOREIGN_LABELS + alias.name, write_foreign_labels(labels)
         if text or alias.name in self.saved_labels_of_other_tools(alias.secret):
-            for holder_id in self._copy_holder_ids(alias.secret, label):
+            for holder_id in self._ids_of_secrets_storing_copies(alias.secret, label):
                 if holder_id not in self._view.alias_by_id:
                     self._write_label(holder_id, label, text)
         return labels_of_other_tools(labels)
@@ -200,7 +200,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         if copy.revision != index:
             raise OutOfSequence(f"the copy of {name} was changed in the meantime")
         text = write_label_copy(replace(copy, labels=labels, revision=index + 1))
-        holder_ids = self._copy_holder_ids(copy.labels[SECRET], COPY + secret_id)
+        holder_ids = self._ids_of_secrets_storing_copies(copy.labels[SECRET], COPY + secret_id)
         written = [self._write_label(holder_id, COPY + secret_id, text) for holder_id in holder_ids]
         if self._has_copy_in_state_config(secret_id):
             written.append(
@@ -222,7 +222,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
         if holders and (
             label in holders.copies or any(label in s.labels for s in holders.existing)
         ):
-            for holder_id in self._copy_holder_ids(holders.name, label):
+            for holder_id in self._ids_of_secrets_storing_copies(holders.name, label):
                 self._write_label(holder_id, label, None)
         if self._has_copy_in_state_config(secret_id):
             update_state_config_if_exists(self._swarm, self._instance, {}, {label: None})
@@ -247,7 +247,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
     def _latest_copy(self, secret_id: str) -> LabelCopy:
         version = self._view.version_by_id[secret_id]
         holders = []
-        for holder_id in self._copy_holder_ids(version.secret, COPY + secret_id):
+        for holder_id in self._ids_of_secrets_storing_copies(version.secret, COPY + secret_id):
             with suppress(NotFound):
                 holders.append(_spec_labels(self._swarm.secret(holder_id)))
         if self._has_copy_in_state_config(secret_id):
@@ -269,7 +269,7 @@ class SwarmWithLabelCopies(SwarmWrapper):
             or COPY + secret_id in holders.copies_for_state_config
         )
 
-    def _copy_holder_ids(self, secret: str, label: str) -> list[str]:
+    def _ids_of_secrets_storing_copies(self, secret: str, label: str) -> list[str]:
         """Return the ids of the Docker secrets that have ``label``, or are chosen to store copies.
 
         Only existing Docker secrets that belong to the bridge's secret ``secret`` count.

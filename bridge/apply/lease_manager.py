@@ -46,7 +46,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_la
 from bridge.model.stored.user_location import USER_LOCATION, UserLocation, user_location_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
-from bridge.model.versions.labels import RETIRING, VersionOrigin, labels_of, origin_of
+from bridge.model.versions.labels import RETIRING, VersionOrigin, identity_labels, origin_of
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import PeriodicLoginChecks
@@ -64,7 +64,7 @@ _NOT_MARKED_MESSAGE = "it is not marked for revocation"
 _USED_AGAIN_MESSAGE = "something uses it again"
 
 
-def _precheck_refusal(action: MintGeneration, credential: NewCredential) -> str | None:
+def _try_login_and_return_refusal(action: MintGeneration, credential: NewCredential) -> str | None:
     """Log in to the database with a new credential; return the message if the login is refused.
 
     The result is empty if the login succeeded, and None if it was not tried.
@@ -191,7 +191,7 @@ class LeaseManager:
 
     mint = issue  # released name
 
-    def label_for_where_role_creates_users(self, role: Source) -> dict[str, str]:
+    def read_user_location_label(self, role: Source) -> dict[str, str]:
         """Read a database role; return a label that says where it creates and drops its users.
 
         The label is for a credential that the bridge did not issue: another program got it from
@@ -269,7 +269,7 @@ class LeaseManager:
         """
         identity = Identity(action.source, ROLE_PATH_CREATED, action.version, credential.created)
         own_labels = {
-            **labels_of(self._instance, action.secret, identity),
+            **identity_labels(self._instance, action.secret, identity),
             **user_label(credential.fields),
         }
         labels = {**own_labels, **credential.labels, **action.labels}
@@ -281,7 +281,7 @@ class LeaseManager:
             data = render_files(credential.fields, action.content, credential.files)
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
-        if refusal := _precheck_refusal(action, credential):
+        if refusal := _try_login_and_return_refusal(action, credential):
             labels[quarantine_label_name()] = Quarantine(
                 QuarantineCause.FAILURE, credential.created, refusal
             ).write()
@@ -305,7 +305,7 @@ class LeaseManager:
         if action.step in (CredentialStep.RENEW_LEASE, CredentialStep.RENEW_CUSTODY):
             write = self._prepare_renewal(action)
         else:
-            write = self._prepare_write_and_confirm_lead(action)
+            write = self._prepare_write_and_confirm_leadership(action)
         if isinstance(write, str):
             return Outcome(action, Result.MOVED, write)
         done = Outcome(action, Result.DONE)
@@ -316,7 +316,7 @@ class LeaseManager:
 
     tend = renew_or_revoke  # released name
 
-    def _prepare_write_and_confirm_lead(self, action: TendGeneration) -> _Write | str:
+    def _prepare_write_and_confirm_leadership(self, action: TendGeneration) -> _Write | str:
         """Prepare an irreversible write, then make sure that this bridge is still the leader.
 
         It makes sure by renewing the leader's lease. Return a function that makes the write, or a

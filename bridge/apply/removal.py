@@ -94,7 +94,7 @@ class SecretRemover:
         version = batch.view.version_by_id.get(action.secret_id)
         if version is None or version.instance != self._instance:
             return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
-        if action.secret_id in batch.view.needed_ids:
+        if action.secret_id in batch.view.needed_secret_ids:
             return Outcome(action, Result.MOVED, "something refers to it again")
         versions = batch.view.versions_of(version.instance, version.secret)
         if action.prunes and version.id in protected_rollback_target_ids(versions, action.prunes):
@@ -111,7 +111,7 @@ class SecretRemover:
         )
         if version is None:
             return Outcome(action, Result.MOVED, "it is gone, or no longer ours")
-        if not (version.unused and view.may_remove(file.id)):
+        if not (version.unused and view.may_remove_file(file.id)):
             return Outcome(action, Result.MOVED, "something refers to it again")
         self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)

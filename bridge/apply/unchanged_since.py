@@ -46,7 +46,7 @@ def version_that_introduced_content(
         if not _vault_version_has_content(read, version, action, data):
             break
         first = version
-    if identical_id == preceding.id and _directly_follows(first, preceding.identity):
+    if identical_id == preceding.id and _is_next_version_after(first, preceding.identity):
         return _origin_of_repeated_content(preceding, action)
     rotated = identical_id is None
     return ContentOrigin(first.version, first.created, rotated, through=action.identity.version)
@@ -67,7 +67,7 @@ def _origin_of_repeated_content(preceding: SecretVersion, action: CreateSecret) 
     return replace(since, through=through)
 
 
-def _directly_follows(version: Identity, other: Identity) -> bool:
+def _is_next_version_after(version: Identity, other: Identity) -> bool:
     same_life = (version.source, version.path_created) == (other.source, other.path_created)
     return same_life and version.version == other.version + 1
 

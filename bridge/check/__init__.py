@@ -6,10 +6,18 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from bridge.check.credentials import check_credentials
-from bridge.check.kept_rights import check_kept_rights
-from bridge.check.logins_and_probes import check_databases, check_drivers
-from bridge.check.outputs import check_audit, check_http, check_receivers, check_status
-from bridge.check.requests import check_requests
+from bridge.check.kept_rights import check_rights_for_credentials_without_entry
+from bridge.check.logins_and_probes import (
+    check_precheck_database_drivers,
+    check_precheck_databases_are_reachable,
+)
+from bridge.check.outputs import (
+    check_audit,
+    check_http,
+    check_notification_urls,
+    check_status_can_be_written_to_vault,
+)
+from bridge.check.requests import check_access_to_requests_in_vault
 from bridge.check.swarm import check_swarm
 from bridge.check.vault import check_vault
 from bridge.check.windows import check_windows
@@ -34,9 +42,9 @@ def check(
     yield Finding(Level.OK, "configuration", counted(len(desired.secrets), "secret"))
     if settings.http:
         yield from check_http(settings.http)
-    yield from check_receivers(settings.notify)
-    yield from check_drivers(desired)
-    yield from check_databases(desired)
+    yield from check_notification_urls(settings.notify)
+    yield from check_precheck_database_drivers(desired)
+    yield from check_precheck_databases_are_reachable(desired)
     with (
         closing(Vault.for_command(settings.vault)) as vault,
         closing(Swarm(settings.docker)) as swarm,
@@ -46,8 +54,10 @@ def check(
         if vault_view is not None:
             yield from check_credentials(vault, vault_view, swarm, desired, now)
             yield from check_windows(vault, vault_view, desired, now)
-            yield from check_kept_rights(vault, swarm, desired, settings.vault, now)
-        yield from check_status(vault, desired, settings.vault)
-        yield from check_requests(vault, desired.instance, settings.vault)
+            yield from check_rights_for_credentials_without_entry(
+                vault, swarm, desired, settings.vault, now
+            )
+        yield from check_status_can_be_written_to_vault(vault, desired, settings.vault)
+        yield from check_access_to_requests_in_vault(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)
         yield from check_swarm(swarm, desired, settings, now, vault_view)

@@ -16,7 +16,7 @@ from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
 
 
-def hold_message(
+def hold_message_with_adoption_advice(
     hold: Hold,
     secret: DesiredSecret,
     files: Iterable[FileFields],
@@ -47,3 +47,7 @@ def hold_message(
     docker_secret = view.secret_by_id.get(hand_made[0].secret_id)
     warning = warning_that_deploy_undoes_adoption(docker_secret) if docker_secret else None
     return f"{message}. But first edit the stack: {warning}" if warning else message
+
+
+# Former names, which are released.
+hold_message = hold_message_with_adoption_advice

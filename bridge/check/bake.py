@@ -8,7 +8,7 @@ from math import ceil
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import DEFAULT_BAKE, Rollout
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.swarm.health_check import time_to_fail
+from bridge.model.swarm.health_check import seconds_until_health_check_fails
 from bridge.model.swarm.service import Service
 from bridge.setup.advice import Json, health_check_of
 
@@ -24,7 +24,7 @@ def check_bake(
     """
     container = raw["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
     check = health_check_of(container, image) or container.get("Healthcheck")
-    needed = time_to_fail({**container, "Healthcheck": check})
+    needed = seconds_until_health_check_fails({**container, "Healthcheck": check})
     bake = max(rollout.bake_and_proof_seconds(service.unhealthy_after), service.monitor)
     if service.runs_to_completion or needed <= bake:
         return

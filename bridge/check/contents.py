@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bridge.check.causes import refused_content
+from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.damage import DamageCheck
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
-from bridge.model.content.fields import text_of
+from bridge.model.content.fields import string_field_value
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -147,7 +147,7 @@ def _check_field_names_of_version(
         lease = secret.content.lease
         try:
             for key in (lease.id_field, lease.accessor_field) if lease else ():
-                text_of(outline, key)
+                string_field_value(outline, key)
             render_files(outline, secret.content)
         except ContentRefused as error:
             if error.reason in _DETECTABLE_BY_NAMES or not outline:
@@ -211,7 +211,7 @@ def _finding_for_refused_content(
         lead_in = " Correct" if message.endswith("?") else "; correct"
         message += f"{lead_in} `{key}`, or write a version that has it"
     code = Exit.HELD if level == Level.ERROR else Exit.DONE
-    cause = refused_content(secret.name, error.reason)
+    cause = cause_key_for_refused_content(secret.name, error.reason)
     return Finding(level, f"{where}.{key}", message, code, cause=cause)
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 
-from bridge.check.moved_users import check_moved_users
-from bridge.check.outage import check_outage
+from bridge.check.moved_users import check_for_users_that_survive_revocation
+from bridge.check.outage import check_outage_tolerance
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding
@@ -25,6 +25,6 @@ def check_credentials(
     swarm_view = None
     with suppress(BridgeError):  # reported by the check of the swarm
         swarm_view = read_swarm_view(swarm, desired.instance, now)
-    yield from check_outage(vault, view, desired, now, swarm=swarm_view)
+    yield from check_outage_tolerance(vault, view, desired, now, swarm=swarm_view)
     if swarm_view:
-        yield from check_moved_users(swarm_view, view, desired.instance)
+        yield from check_for_users_that_survive_revocation(swarm_view, view, desired.instance)

@@ -9,7 +9,7 @@ from functools import cache, partial
 from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.new_flaws import new_flaws
 from bridge.apply.version_reader import version_reader
-from bridge.check.causes import refused_content
+from bridge.check.causes import cause_key_for_refused_content
 from bridge.decide.versions.damaged import reference_versions_for_damage_check
 from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
@@ -58,7 +58,7 @@ class DamageCheck:
         if damage:
             steps = format_steps(USUAL_STEPS[reason], secret.name)
             message = f"{subject}: {describe_flaws(damage)}; {steps}"
-            cause = refused_content(secret.name, reason)
+            cause = cause_key_for_refused_content(secret.name, reason)
             return Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
         warning = flaw_warning(flaws)
         return Finding(Level.WARNING, where, f"{subject}: {warning}") if warning else None

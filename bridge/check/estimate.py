@@ -24,7 +24,9 @@ _MIN_SAVING_SHARE = 0.1
 """The least share of the requests that a setting must save."""
 
 
-def idle_load_shares(pace: PollPeriods, settings: Settings) -> list[PollLoadShare]:
+def periodic_vault_requests_by_purpose(
+    pace: PollPeriods, settings: Settings
+) -> list[PollLoadShare]:
     """Return all periodic requests but the renewals, which are few and depend on TTLs."""
     parts = list(pace.parts)
     if settings.vault.trigger:
@@ -37,7 +39,7 @@ def idle_load_shares(pace: PollPeriods, settings: Settings) -> list[PollLoadShar
     return parts
 
 
-def describe_load(parts: Sequence[PollLoadShare]) -> str:
+def describe_daily_vault_load(parts: Sequence[PollLoadShare]) -> str:
     """Return a sentence on the requests of a day, with the parts that add up to them."""
     total = sum(map(_requests_per_day, parts))
     low, high = (decimal(total * size) for size in AUDIT_BYTES)
@@ -49,7 +51,7 @@ def describe_load(parts: Sequence[PollLoadShare]) -> str:
     return text
 
 
-def describe_saving(load: PollLoad, settings: Settings) -> str | None:
+def suggest_setting_to_lower_load(load: PollLoad, settings: Settings) -> str | None:
     """Return a setting that lowers the load, and by how much; None if none is worth it."""
     pace = poll_periods_for(load, settings)
     longer = max(LONGEST_PERIOD, float(ceil(2 * pace.longest)))
@@ -70,7 +72,7 @@ def describe_saving(load: PollLoad, settings: Settings) -> str | None:
 
 
 def _idle_requests_per_second(load: PollLoad, settings: Settings) -> float:
-    parts = idle_load_shares(poll_periods_for(load, settings), settings)
+    parts = periodic_vault_requests_by_purpose(poll_periods_for(load, settings), settings)
     return sum(part.requests / part.period for part in parts)
 
 

@@ -7,7 +7,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.check.estimate import AUDIT_BYTES as AUDIT_BYTES  # noqa: PLC0414 - released here
-from bridge.check.estimate import describe_load, describe_saving, idle_load_shares
+from bridge.check.estimate import (
+    describe_daily_vault_load,
+    periodic_vault_requests_by_purpose,
+    suggest_setting_to_lower_load,
+)
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
@@ -30,7 +34,7 @@ POLLING = "poll.interval"
 """The key at which the load on Vault is reported."""
 
 
-def check_folders(units: ReadUnits, view: VaultView) -> Iterator[Finding]:
+def check_folder_polling(units: ReadUnits, view: VaultView) -> Iterator[Finding]:
     """Report for each mount how its folders with several configured paths are polled.
 
     Args:
@@ -78,7 +82,7 @@ def check_polling(
         s.leased and s.source.ending == InvalidatedBy.EXPIRY for s in desired.secrets
     )
     load = replace(load, units=load.units + in_trees, certificates=certificates)
-    for finding in check_period(len(sources), load.units, settings, load):
+    for finding in check_poll_period(len(sources), load.units, settings, load):
         bound = ". It is less if paths of trees are unused, or read by folder" if in_trees else ""
         yield replace(finding, message=finding.message + bound)
     if settings.vault.trigger:
@@ -99,7 +103,7 @@ def _check_poll_trigger_path(vault: Vault, configured: Trigger) -> Finding:
     return Finding(Level.OK, "poll.trigger", f"{path} is read every second")
 
 
-def check_period(
+def check_poll_period(
     paths: int, requests: int, settings: Settings, load: PollLoad | None = None
 ) -> Iterator[Finding]:
     """Report how often each Vault path is polled, and whether that meets ``poll.interval``.
@@ -113,10 +117,10 @@ def check_period(
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
     load = load or PollLoad(requests)
     pace = poll_periods_for(load, settings)
-    daily = describe_load(idle_load_shares(pace, settings))
+    daily = describe_daily_vault_load(periodic_vault_requests_by_purpose(pace, settings))
     message = _describe_poll_period(paths, load, pace.longest)
     if interval is None or pace.period <= interval:
-        if saving := describe_saving(load, settings):
+        if saving := suggest_setting_to_lower_load(load, settings):
             daily += f". Setting {saving}"
         yield Finding(Level.OK, POLLING, f"{message}. {daily}")
         return
@@ -159,3 +163,8 @@ def _finding_for_polling_by_path(
         )
         message += missing_rules_suffix(*rules)
     return Finding(Level.NOTE, "vault", message)
+
+
+# Former names, which are released.
+check_folders = check_folder_polling
+check_period = check_poll_period

@@ -11,7 +11,7 @@ _PINNED = re.compile(r".+@.+|(sha256:)?[0-9a-f]{12,64}")
 """A name with a digest, or an image's id."""
 
 
-def check_digests(images: Mapping[str, str]) -> Iterator[Finding]:
+def check_images_are_pinned(images: Mapping[str, str]) -> Iterator[Finding]:
     """Yield one warning for all services whose image has only a tag.
 
     Args:

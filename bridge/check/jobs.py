@@ -27,14 +27,16 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         names = (reference.secret_name for reference in service.references)
         aliases = {name: by_alias[name] for name in names if name in by_alias}
         if service.scales_to_zero and service.name in listed:
-            yield Finding(Level.NOTE, service.name, _when_job_reruns_message(service))
+            yield Finding(Level.NOTE, service.name, _describe_when_job_runs_again(service))
         elif service.is_job_never_updated and aliases:
             yield Finding(
                 Level.WARNING, service.name, _job_holds_alias_switch_message(service, aliases)
             )
 
 
-def check_kind(service: Service, view: SwarmView, rollout: Rollout) -> Iterator[Finding]:
+def check_for_unknown_service_kind(
+    service: Service, view: SwarmView, rollout: Rollout
+) -> Iterator[Finding]:
     """Report a service that may be a worker or a failing server."""
     if not may_need_kind_setting(service, view):
         return
@@ -69,7 +71,7 @@ def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Findi
         yield Finding(Level.WARNING, service.name, message)
 
 
-def _when_job_reruns_message(service: Service) -> str:
+def _describe_when_job_runs_again(service: Service) -> str:
     message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
     if service.started_by_cronjob and service.is_scaled_up_for_each_run:
         return f"{message}: swarm-cronjob runs it again when it is due"

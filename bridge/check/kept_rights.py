@@ -15,7 +15,7 @@ from bridge.servers.vault import Vault
 from bridge.sources.checks import check_capabilities
 
 
-def check_kept_rights(
+def check_rights_for_credentials_without_entry(
     vault: Vault, swarm: Swarm, desired: Desired, settings: VaultSettings, now: float
 ) -> Iterator[Finding]:
     """Report each right that a credential in the swarm needs, although no entry does."""

@@ -9,13 +9,13 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import probe_for
 from bridge.model.reporting.findings import Finding, Level
-from bridge.servers.database_login import has_driver, why_unreachable
+from bridge.servers.database_login import has_driver, why_database_is_unreachable
 from bridge.servers.probe_attempt import ProbeAttempt
 
 MAX_PARALLEL_CHECKS = 8
 
 
-def check_drivers(desired: Desired) -> Iterator[Finding]:
+def check_precheck_database_drivers(desired: Desired) -> Iterator[Finding]:
     """Report secrets with a ``precheck`` for which no driver is installed here."""
     for secret in desired.secrets:
         precheck = secret.precheck
@@ -25,12 +25,12 @@ def check_drivers(desired: Desired) -> Iterator[Finding]:
             yield Finding(Level.ERROR, f"secrets.{secret.name}.precheck", message, Exit.HELD)
 
 
-def check_databases(desired: Desired) -> Iterator[Finding]:
+def check_precheck_databases_are_reachable(desired: Desired) -> Iterator[Finding]:
     """Connect once to each server of a ``precheck``. A login would need a new credential."""
     prechecks = {secret.name: secret.precheck for secret in desired.secrets if secret.precheck}
     servers = {(precheck.host, precheck.port) for precheck in prechecks.values()}
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as pool:
-        attempts = {server: pool.submit(why_unreachable, *server) for server in servers}
+        attempts = {server: pool.submit(why_database_is_unreachable, *server) for server in servers}
     for name, precheck in prechecks.items():
         where = f"secrets.{name}.precheck"
         if failure := attempts[precheck.host, precheck.port].result():
@@ -64,3 +64,7 @@ def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]
                 yield Finding(Level.ERROR, where, f"{name} does not pass: {failure}", Exit.HELD)
             else:
                 yield Finding(Level.OK, where, f"{name} passes")
+
+
+# Former names, which are released.
+check_drivers = check_precheck_database_drivers

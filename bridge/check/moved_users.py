@@ -10,7 +10,9 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 
 
-def check_moved_users(swarm: SwarmView, vault: VaultView, instance: str) -> Iterator[Finding]:
+def check_for_users_that_survive_revocation(
+    swarm: SwarmView, vault: VaultView, instance: str
+) -> Iterator[Finding]:
     """Report each user that Vault will not drop, or has not dropped, with its lease."""
     for version in swarm.versions:
         leased = version.leased

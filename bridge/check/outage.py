@@ -35,8 +35,8 @@ from bridge.sources.lease_limits import (
     TtlLimit,
     custody_token_renewal_period,
     custody_token_ttl_limits,
-    engine_ttls,
     max_ttl_of_role_mount,
+    ttls_of_role_mount,
 )
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import certificate_lifetime
@@ -51,7 +51,7 @@ _CLEARLY_LESS = 0.99
 """The share of the settings' reserve below which a credential's own is more than a rounding."""
 
 
-def check_outage(
+def check_outage_tolerance(
     vault: Vault, view: VaultView, desired: Desired, now: float, *, swarm: SwarmView | None = None
 ) -> Iterator[Finding]:
     """Report the least reserve, if any secret expires.
@@ -76,7 +76,9 @@ def _versions_in_use(swarm: SwarmView, instance: str, name: str) -> list[SecretV
     """Return the leases and certificates that something has, and the one that is next."""
     tracked = [v for v in swarm.versions_of(instance, name) if v.leased and v.leased.is_tracked]
     newest = max(tracked, key=by_order, default=None)
-    return [version for version in tracked if version is newest or version.id in swarm.used_ids]
+    return [
+        version for version in tracked if version is newest or version.id in swarm.used_secret_ids
+    ]
 
 
 def _describe_tolerated_outage(reserves: Mapping[str, TtlLimit | None]) -> str:
@@ -90,7 +92,8 @@ def _describe_tolerated_outage(reserves: Mapping[str, TtlLimit | None]) -> str:
     name = min(known_reserves, key=lambda name: known_reserves[name].seconds)
     least = known_reserves[name]
     message = (
-        f"Vault or the bridge may be away for {_rounded_down(least.seconds)} before {name} can"
+        "Vault or the bridge may be away for "
+        f"{_duration_text_rounded_down(least.seconds)} before {name} can"
         " expire, if rotations are on time"
     )
     if least.setting == _IN_USE:
@@ -155,7 +158,7 @@ class OutageToleranceReader:
             limits = [TtlLimit(period, "the roles' `rotation_period`")]
         elif isinstance(document, IssuerDocument) and isinstance(source, PkiRole):
             role = requests.read_pki_role(self._vault, source)
-            if requests.is_lifetime_known(self._vault, source, role):
+            if requests.is_certificate_lifetime_known(self._vault, source, role):
                 lifetime = certificate_lifetime(
                     source, requests.effective_certificate_ttls(self._vault, source, role)
                 )
@@ -166,7 +169,7 @@ class OutageToleranceReader:
         """Return the TTLs that renewals grant; 0 seconds stands for one that is not known."""
         default_ttl = role.default_ttl
         may_be_unset = default_ttl == min(role.max_ttl, VAULT_DEFAULT_MAX_TTL)
-        if may_be_unset and not engine_ttls(self._vault, source).default_ttl:
+        if may_be_unset and not ttls_of_role_mount(self._vault, source).default_ttl:
             default_ttl = 0.0
         grants = [TtlLimit(default_ttl, "the role's `default_ttl`")]
         if self._custody_token_period:
@@ -226,7 +229,7 @@ def _time_left_at_replacement(lifetime: TtlLimit, secret: DesiredSecret) -> TtlL
     return TtlLimit(remaining, lifetime.setting)
 
 
-def _rounded_down(seconds: float) -> str:
+def _duration_text_rounded_down(seconds: float) -> str:
     whole_seconds = round(seconds)  # thirds are not exact
     for unit, least in (("d", 10), ("h", 10), ("m", 2)):
         if whole_seconds >= least * UNITS[unit]:

@@ -17,7 +17,7 @@ from bridge.report.policy.rules import signing_rules
 from bridge.report.vault_status.rules import status_writer_rules
 from bridge.servers.receiver import url_warnings
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import mount_of
+from bridge.servers.vault.documents import mount_and_engine_type_of
 
 
 def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
@@ -109,7 +109,7 @@ def check_http(settings: HttpSettings) -> Iterator[Finding]:
     yield Finding(Level.OK, "http", f"answers {scope}, {encryption}; {authentication}")
 
 
-def check_receivers(receivers: Iterable[Receiver]) -> Iterator[Finding]:
+def check_notification_urls(receivers: Iterable[Receiver]) -> Iterator[Finding]:
     """Report whether the URL of each ``notify`` entry is readable, valid and allowed."""
     for index, receiver in enumerate(receivers):
         where = f"notify[{index}]"
@@ -128,7 +128,9 @@ def check_receivers(receivers: Iterable[Receiver]) -> Iterator[Finding]:
 _STATUS_KEY = "vault.status"
 
 
-def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
+def check_status_can_be_written_to_vault(
+    vault: Vault, desired: Desired, settings: VaultSettings
+) -> Iterator[Finding]:
     """Report missing capabilities for the status, and a mount that is not KV v2."""
     status, rules = settings.status, status_writer_rules(desired, settings)
     if status is None:
@@ -136,7 +138,7 @@ def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
     folder = f"{status.mount}/{status.prefix}/{desired.instance}/"
     try:
         granted = {p: set(c) for p, c in vault.capabilities([r.path for r in rules]).items()}
-        mounted = mount_of(vault.session, folder)
+        mounted = mount_and_engine_type_of(vault.session, folder)
     except VaultError as error:
         yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
@@ -150,3 +152,8 @@ def check_status(vault: Vault, desired: Desired, settings: VaultSettings) -> Ite
     yield from (Finding(Level.ERROR, _STATUS_KEY, problem, Exit.HELD) for problem in problems)
     if not problems:
         yield Finding(Level.OK, _STATUS_KEY, f"the bridge may write its status to {folder}")
+
+
+# Former names, which are released.
+check_receivers = check_notification_urls
+check_status = check_status_can_be_written_to_vault

@@ -17,7 +17,9 @@ _KEY = "vault.requests"
 _WRITING = frozenset(("create", "update", "patch", "root"))
 
 
-def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iterator[Finding]:
+def check_access_to_requests_in_vault(
+    vault: Vault, instance: str, settings: VaultSettings
+) -> Iterator[Finding]:
     """Report missing and excess capabilities for the requests, and a mount that is not KV v2."""
     if settings.requests is None:
         return
@@ -48,3 +50,7 @@ def check_requests(vault: Vault, instance: str, settings: VaultSettings) -> Iter
     if settings.status is None:
         message = "requesters without access to Docker see no answer: set `vault.status` too"
         yield Finding(Level.WARNING, _KEY, message)
+
+
+# Former names, which are released.
+check_requests = check_access_to_requests_in_vault

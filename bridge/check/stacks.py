@@ -9,10 +9,10 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
-from bridge.setup.advice import second_restart_message
+from bridge.setup.advice import message_that_deploy_restarts_service_again
 
 
-def check_stacks(desired: Desired, view: SwarmView) -> Iterator[Finding]:
+def check_for_stack_services_without_alias(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     """Advise an alias, once for each service of a stack.
 
     The swarm does not keep a stack's file, and a service's references may be the bridge's own. So
@@ -73,4 +73,8 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     if desired.rollout.windows:
         for name, aliases in aliases_by_service(desired, view).items():
             if not view.service_by_name[name].runs_to_completion:
-                yield Finding(Level.NOTE, name, second_restart_message(aliases))
+                yield Finding(Level.NOTE, name, message_that_deploy_restarts_service_again(aliases))
+
+
+# Former names, which are released.
+check_stacks = check_for_stack_services_without_alias

@@ -8,20 +8,24 @@ from fnmatch import fnmatchcase
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
-from bridge.check.adoption import hold_message
+from bridge.check.adoption import hold_message_with_adoption_advice
 from bridge.check.bake import check_bake
-from bridge.check.causes import refused_content
-from bridge.check.images import check_digests
-from bridge.check.jobs import check_jobs, check_kind, check_worker
+from bridge.check.causes import cause_key_for_refused_content
+from bridge.check.images import check_images_are_pinned
+from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
-from bridge.check.stacks import aliases_by_service, check_aliases, check_stacks
-from bridge.check.vault_service import check_vault_services
+from bridge.check.stacks import (
+    aliases_by_service,
+    check_aliases,
+    check_for_stack_services_without_alias,
+)
+from bridge.check.vault_service import check_for_rotations_that_restart_vault
 from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.files import service_files_of
-from bridge.decide.services.workers import seems_a_worker
+from bridge.decide.services.workers import is_known_or_guessed_worker
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
@@ -46,7 +50,11 @@ from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
-from bridge.setup.advice import rollout_safety_advice, writable_mounts, wrong_value_advice
+from bridge.setup.advice import (
+    advice_to_survive_wrong_value,
+    rollout_safety_advice,
+    writable_mounts,
+)
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -71,7 +79,9 @@ def check_swarm(
     try:
         engine = swarm.version()
         # A guard would log each optional call as a refusal.
-        optional = _skip_read if GUARD_VERSION_KEY in engine else _read_if_proxy_allows
+        optional = (
+            _skip_optional_swarm_read if GUARD_VERSION_KEY in engine else _read_if_proxy_allows
+        )
         info = optional(swarm.info, notes)
         _require_manager(info, host)
         locked = optional(swarm.autolock, notes)
@@ -87,7 +97,7 @@ def check_swarm(
     version, api = engine.get("Version"), engine.get("ApiVersion")
     yield Finding(Level.OK, "docker", f"{host} is a swarm manager, engine {version}, API {api}")
     yield from notes
-    yield from _check_task_history(info)
+    yield from _check_task_history_limit(info)
     if GUARD_VERSION_KEY in engine:
         yield Finding(Level.NOTE, "docker", _BEHIND_GUARD)
     if locked is False:
@@ -127,7 +137,7 @@ def _services_on_host_network(tasks: Iterable[Json]) -> set[str]:
     return service_ids
 
 
-def _check_task_history(info: Json | None) -> Iterator[Finding]:
+def _check_task_history_limit(info: Json | None) -> Iterator[Finding]:
     """Warn if a slot keeps too few finished tasks to show a crash loop, which takes two."""
     cluster = ((info or {}).get("Swarm") or {}).get("Cluster") or {}
     orchestration = (cluster.get("Spec") or {}).get("Orchestration") or {}
@@ -171,7 +181,7 @@ def _read_if_proxy_allows(read: Callable[[], _T], notes: list[Finding]) -> _T | 
         return None
 
 
-def _skip_read(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
+def _skip_optional_swarm_read(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
     return None
 
 
@@ -210,7 +220,7 @@ def _check_for_refused_versions(
             superseded = secret.source.current(document, now)[1] != refused
         if not superseded:
             message = f"{verdict.reason}: version {refused.version}: {verdict.message}"
-            cause = refused_content(secret.name, verdict.reason)
+            cause = cause_key_for_refused_content(secret.name, verdict.reason)
             yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD, cause=cause)
 
 
@@ -259,7 +269,7 @@ def _check_services(
     aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
     for secret in desired.secrets:
         for mapping in secret.services:
-            where = _where_service_requests_secret(secret, mapping)
+            where = _describe_origin_of_service_mapping(secret, mapping)
             service = view.service_by_name.get(mapping.service)
             raw = services.get(service.id) if service else None
             if service is None or raw is None:
@@ -276,7 +286,7 @@ def _check_services(
                 if not service.is_job_never_updated:
                     image_names[service.name] = _image_name(raw)
                 named = aliases.get(service.name, ())
-                is_worker = seems_a_worker(service, view)
+                is_worker = is_known_or_guessed_worker(service, view)
                 yield from _check_spec(
                     service,
                     raw,
@@ -290,12 +300,12 @@ def _check_services(
                 yield from check_bake(
                     service, raw, (images or {}).get(_image_name(raw)), desired.rollout
                 )
-                yield from check_kind(service, view, desired.rollout)
+                yield from check_for_unknown_service_kind(service, view, desired.rollout)
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)
-    yield from check_digests(image_names)
-    yield from check_vault_services(desired, view)
-    yield from check_stacks(desired, view)
+    yield from check_images_are_pinned(image_names)
+    yield from check_for_rotations_that_restart_vault(desired, view)
+    yield from check_for_stack_services_without_alias(desired, view)
     yield from check_aliases(desired, view)
     yield from check_jobs(desired, view)
 
@@ -344,7 +354,9 @@ def _check_spec(
     for warning in warnings:
         yield Finding(Level.WARNING, service.name, warning)
     # Most services lack the delay, so it is only a note, which `deploy` does not repeat.
-    note = wrong_value_advice(raw["Spec"], image, tasks, has_room=has_room and not on_host_network)
+    note = advice_to_survive_wrong_value(
+        raw["Spec"], image, tasks, has_room=has_room and not on_host_network
+    )
     if note and not is_worker:
         yield Finding(Level.NOTE, service.name, note)
 
@@ -362,7 +374,7 @@ def engine_socket_mount(spec: Json) -> str | None:
     return None
 
 
-def _where_service_requests_secret(secret: DesiredSecret, mapping: ServiceMapping) -> str:
+def _describe_origin_of_service_mapping(secret: DesiredSecret, mapping: ServiceMapping) -> str:
     if mapping.asked_by == AskedBy.LABEL:
         return _describe_service_label(mapping.service, secret.name)
     if mapping.asked_by == AskedBy.REFERENCE:
@@ -382,7 +394,7 @@ def _check_secret_in_service(
     instance: str,
     unmapped: frozenset[str],
 ) -> Iterator[Finding]:
-    where = _where_service_requests_secret(secret, mapping)
+    where = _describe_origin_of_service_mapping(secret, mapping)
     if service.is_job_never_updated:
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
         if secret.leased or secret.content.lease:
@@ -398,7 +410,9 @@ def _check_secret_in_service(
         service, secret.name, mapping.files, own, view, unmapped, named=named, former_names=former
     )
     if files.hold:
-        message = hold_message(files.hold, secret, mapping.files, service, view)
+        message = hold_message_with_adoption_advice(
+            files.hold, secret, mapping.files, service, view
+        )
         yield Finding(Level.ERROR, where, message, Exit.HELD)
     if files.shared:
         yield Finding(Level.WARNING, where, files.shared)

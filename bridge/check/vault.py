@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_field_names, check_values
-from bridge.check.folder_lists import check_folders, check_polling
+from bridge.check.folder_lists import check_folder_polling, check_polling
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, Settings, VaultSettings
@@ -32,8 +32,8 @@ from bridge.report.policy.rules import (
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.answers import REFUSED_TOKEN
-from bridge.servers.vault.http import FORCED_TOKEN
+from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
+from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT
 from bridge.sources.checks import check_capabilities, rounded_up_duration
 from bridge.sources.kind import config_keys_of
 from bridge.sources.kinds import kind_of
@@ -59,13 +59,13 @@ def check_vault(
         yield Finding(Level.ERROR, "vault.ca_file", message, Exit.UNREACHABLE, cause=NO_VAULT)
         return None
     try:
-        if state := _outage_message(vault):
+        if state := _why_vault_cannot_serve(vault):
             yield Finding(
                 Level.ERROR, "vault", f"{address} {state}", Exit.UNREACHABLE, cause=NO_VAULT
             )
             return None
         vault.login()
-        yield from _check_proxy(vault, desired)
+        yield from _check_for_proxy_that_replaces_tokens(vault, desired)
     except VaultError as error:
         finding = Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT)
         if isinstance(error, VaultUnreachable) and not error.status:
@@ -86,14 +86,14 @@ def check_vault(
         yield from check_values(vault, view, readers, desired, now)
     else:
         yield from check_field_names(vault, view, desired, now)
-    yield from check_folders(units, view)
+    yield from check_folder_polling(units, view)
     yield from check_polling(vault, units, view, desired, settings)
     if needed_lease_rules(desired, settings.vault):
         yield from check_leases(vault, desired, settings.vault)
     return view
 
 
-def _outage_message(vault: Vault) -> str:
+def _why_vault_cannot_serve(vault: Vault) -> str:
     try:
         health = vault.health()
     except NotVault:
@@ -113,7 +113,7 @@ def _error_shared_by_all_paths(vault: Vault, view: VaultView) -> Finding | None:
         return Finding(Level.ERROR, "vault", outages[0], Exit.UNREACHABLE)
     if _is_token_refused(vault, view):
         message = "Vault denies the bridge's token every path, and even its own lookup"
-        return Finding(Level.ERROR, "vault", f"{message}: {REFUSED_TOKEN}", Exit.HELD)
+        return Finding(Level.ERROR, "vault", f"{message}: {REFUSED_TOKEN_HINT}", Exit.HELD)
     return None
 
 
@@ -136,10 +136,12 @@ def _may_ask_for_capabilities(vault: Vault) -> bool:
     return True
 
 
-def _check_proxy(vault: Vault, desired: Desired) -> Iterator[Finding]:
+def _check_for_proxy_that_replaces_tokens(vault: Vault, desired: Desired) -> Iterator[Finding]:
     names = [s.name for s in desired.secrets if s.leased and s.source.has_lease]
-    if names and vault.session.http.replaces_tokens():
-        message = f"no credential can be issued for {', '.join(names)}: {FORCED_TOKEN}"
+    if names and vault.session.http.does_proxy_replace_tokens():
+        message = (
+            f"no credential can be issued for {', '.join(names)}: {PROXY_REPLACES_TOKENS_HINT}"
+        )
         yield Finding(Level.ERROR, "vault", message, Exit.HELD)
 
 

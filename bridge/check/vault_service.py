@@ -9,7 +9,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.view import SwarmView
 
 
-def check_vault_services(desired: Desired, view: SwarmView) -> Iterator[Finding]:
+def check_for_rotations_that_restart_vault(desired: Desired, view: SwarmView) -> Iterator[Finding]:
     """Report each secret of a service that looks like a Vault or OpenBao server."""
     for secret in desired.secrets:
         for mapping in secret.services:

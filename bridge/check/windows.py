@@ -40,7 +40,7 @@ def _check_lifetime_against_closed_window(
     secret: DesiredSecret, lifetimes: Iterable[TtlLimit], closed: float, timeout: float
 ) -> Iterator[Finding]:
     # The expiry forces a rotation while there is time left for two rollouts.
-    needed = _min_lifetime_to_survive_delay(closed + 2 * timeout, secret.lease)
+    needed = _min_lifetime_to_survive_delayed_rotation(closed + 2 * timeout, secret.lease)
     too_short = sorted(limit for limit in lifetimes if limit.seconds < needed)
     if not too_short:
         return
@@ -56,7 +56,7 @@ def _check_lifetime_against_closed_window(
     yield Finding(Level.WARNING, f"secrets.{secret.name}", message)
 
 
-def _min_lifetime_to_survive_delay(reserve: float, rules: LeaseRules) -> float:
+def _min_lifetime_to_survive_delayed_rotation(reserve: float, rules: LeaseRules) -> float:
     """Return the shortest lifetime, in seconds, of which a reserve is left when rotation is due."""
     lifetime = reserve / rules.rotate_before if rules.rotate_before else inf
     if rules.rotate_every is not None:

@@ -196,9 +196,9 @@ def _find_adoptable(
     config: str,
 ) -> tuple[dict[str, tuple[HandMadeComparison, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
-    from bridge.cli.adopt_entry import guards_refusal
+    from bridge.cli.adopt_entry import why_guard_would_refuse_adoption
     from bridge.cli.launched import stack_has_guard
-    from bridge.model.configuration.hand_made_names import entry_names_by_hand_made_name
+    from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
     from bridge.operate.adopt import CannotAdopt, adoptable_secrets, compare_with_vault
     from bridge.servers.vault import Vault
@@ -209,13 +209,13 @@ def _find_adoptable(
     is_guarded = GUARD_VERSION_KEY in swarm.version() or stack_has_guard()
     with closing(Vault.for_command(configuration.settings.vault)) as vault:
         secrets = adoptable_secrets(desired, names, vault, view, now)
-        owners = entry_names_by_hand_made_name(secrets.values())
+        owners = secret_names_by_hand_made_name(secrets.values())
         for name in names or secrets:
             if name not in secrets:
                 refused[name] = "it is not in the configuration: add it there first"
                 continue
             if is_guarded and (
-                refusal := guards_refusal(
+                refusal := why_guard_would_refuse_adoption(
                     secrets[name], desired, view, config=config, patterns=patterns, owners=owners
                 )
             ):
@@ -233,7 +233,8 @@ def _find_adoptable(
                     owners=owners,
                 )
             except (CannotAdopt, VaultRefused, NotGranted) as error:
-                refused[name] = _refusal_text(error)  # other secrets can still be adopted
+                # other secrets can still be adopted
+                refused[name] = _error_text_with_copy_hint(error)
                 continue
             if comparisons:
                 adoptable[name] = comparisons
@@ -245,7 +246,7 @@ def _find_adoptable(
     return adoptable, refused
 
 
-def _refusal_text(error: BridgeError) -> str:
+def _error_text_with_copy_hint(error: BridgeError) -> str:
     from bridge.model.reasons import Reason
 
     if isinstance(error, VaultRefused) and error.reason == Reason.PATH_MISSING:

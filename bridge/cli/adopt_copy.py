@@ -13,17 +13,17 @@ from typing import IO, Any
 import click
 
 from bridge import encode
-from bridge.cli.adopt_locate import find_values
+from bridge.cli.adopt_locate import read_values_in_use
 from bridge.cli.atomic_write import write_atomically
-from bridge.cli.launched import bridges_environment
+from bridge.cli.launched import environment_with_stack_vault_variables
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
-from bridge.cli.wait.environment import connect
+from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import load
-from bridge.config.add_key import with_key
-from bridge.config.docker_context import current_engine
+from bridge.config.add_key import yaml_text_with_key_added
+from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.include import read_with_includes
-from bridge.config.kv_mounts import DEFAULT_MOUNT, own_mount
+from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths
 from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
@@ -42,7 +42,11 @@ from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sidecar.engine import SOCKET
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.task_files import archive_command, read_archives, read_local_task_files
+from bridge.sidecar.task_files import (
+    read_archives,
+    read_local_task_files,
+    shell_command_to_archive_secret_files,
+)
 
 
 def copy_values(
@@ -52,14 +56,14 @@ def copy_values(
     archived = read_archives(archives) if archives else {}
     if archives and not archived:
         say("Warning: --from got no tar archive with a file.", err=True)
-    configuration = load(options.config, bridges_environment())
-    paths = _values_by_vault_path(find_values(configuration, names), names)
-    _warn_of_default_mount(paths, configuration.settings.vault)
+    configuration = load(options.config, environment_with_stack_vault_variables())
+    paths = _values_by_vault_path(read_values_in_use(configuration, names), names)
+    _warn_of_paths_in_default_mount(paths, configuration.settings.vault)
 
     outcomes: list[CopyOutcome] = []
     engine = _docker_settings_for_operator(configuration.settings.docker)
     environ = _vault_variables_for_operator(configuration.settings.vault)
-    with connect(environ) as vault, closing(Swarm(engine)) as swarm:
+    with open_vault_with_user_token(environ) as vault, closing(Swarm(engine)) as swarm:
         for source in {source.mount: source for source in paths}.values():
             require_kv2(vault, source)
         copier = SwarmToVaultCopier(
@@ -80,7 +84,7 @@ def copy_values(
                     say(_describe_copy_outcome(outcome, dry_run=dry_run))
             _warn_if_vault_will_delete_copy(vault, source, results)
 
-    next_step = _next_step(outcomes, options.config, names, dry_run=dry_run)
+    next_step = _command_to_copy_from_other_nodes(outcomes, options.config, names, dry_run=dry_run)
     if options.as_json:
         documents = [_outcome_json(outcome) for outcome in outcomes]
         print_json({"values": documents, "next_step": next_step, "dry_run": dry_run})
@@ -104,9 +108,9 @@ def _values_by_vault_path(
     return paths
 
 
-def _warn_of_default_mount(paths: Collection[Source], vault: VaultSettings) -> None:
+def _warn_of_paths_in_default_mount(paths: Collection[Source], vault: VaultSettings) -> None:
     """Entries that were converted without the configuration may name another team's mount."""
-    mount = own_mount(vault)
+    mount = kv_mount_for_new_paths(vault)
     in_default = [str(source) for source in paths if source.mount == DEFAULT_MOUNT]
     if in_default and mount != DEFAULT_MOUNT:
         say(
@@ -131,7 +135,7 @@ def _docker_settings_for_operator(configured: DockerSettings) -> DockerSettings:
     with closing(Swarm(configured)) as swarm:
         if GUARD_VERSION_KEY not in swarm.version():
             return configured
-    keys, _ = current_engine(os.environ)
+    keys, _ = docker_settings_from_environment(os.environ)
     return DockerSettings(keys.pop("host", SOCKET), plaintext=False, **keys)
 
 
@@ -157,7 +161,7 @@ def _add_base64_decode_to_entry(config: str, value: ValueInUse, *, dry_run: bool
         key += ("files", value.file)
     file = Path(source.file).resolve()
     try:
-        text = with_key(file.read_bytes().decode(), key, "decode", "base64")
+        text = yaml_text_with_key_added(file.read_bytes().decode(), key, "decode", "base64")
         if text is None or not os.access(file, os.W_OK):
             return None
         if not dry_run:
@@ -170,7 +174,7 @@ def _add_base64_decode_to_entry(config: str, value: ValueInUse, *, dry_run: bool
     return source.file
 
 
-def _next_step(
+def _command_to_copy_from_other_nodes(
     outcomes: Sequence[CopyOutcome], config: str, names: Collection[str], *, dry_run: bool
 ) -> str | None:
     """Return the command that repeats this one with the files of other nodes, if it needs any."""
@@ -183,7 +187,7 @@ def _next_step(
     words += ["adopt", *names, "--copy", "--from", "-"]
     if dry_run:
         words.append("--dry-run")
-    return f"{archive_command(values, this_host())} | {encode.shell(*words)}"
+    return f"{shell_command_to_archive_secret_files(values, this_host())} | {encode.shell(*words)}"
 
 
 def _describe_copy_outcome(outcome: CopyOutcome, *, dry_run: bool) -> str:

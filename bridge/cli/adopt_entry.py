@@ -19,7 +19,7 @@ _SHARED_KEYS = (
 """The keys that mean the same in a tree and in an entry below ``secrets``."""
 
 
-def guards_refusal(
+def why_guard_would_refuse_adoption(
     secret: DesiredSecret,
     desired: Desired,
     view: SwarmView,

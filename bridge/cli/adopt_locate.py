@@ -19,7 +19,7 @@ from bridge.runtime.processes import this_host
 from bridge.servers.swarm import Swarm
 
 
-def find_values(configuration: Configuration, required: Collection[str]) -> list[ValueInUse]:
+def read_values_in_use(configuration: Configuration, required: Collection[str]) -> list[ValueInUse]:
     """Return the values of all entries. Raises ``click.UsageError`` without a required entry."""
     desired = configuration.desired
     if unknown := set(required) - {secret.name for secret in desired.secrets}:
@@ -34,7 +34,7 @@ def find_values(configuration: Configuration, required: Collection[str]) -> list
 def print_locations(configuration: Configuration, names: Collection[str], *, as_json: bool) -> None:
     """Print a row for each value that can be copied, and name the others on stderr."""
     rows = []
-    for value in find_values(configuration, names):
+    for value in read_values_in_use(configuration, names):
         if names and value.secret.name not in names:
             continue
         source = value.secret.source

@@ -77,14 +77,14 @@ def run_checks(
     """Run all checks, and give each finding its line in the configuration."""
     from bridge.check import Finding, Level
     from bridge.check import check as check_all
-    from bridge.cli.launched import stack_findings
+    from bridge.cli.launched import with_stack_findings
     from bridge.config.include import read_with_includes
 
     findings = check_all(configuration.desired, configuration.settings, time.time(), values=values)
     source = read_with_includes(options.config)
     located = [
         _with_config_file_and_line(finding, source)
-        for finding in stack_findings(options.config, findings)
+        for finding in with_stack_findings(options.config, findings)
     ]
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables

@@ -57,14 +57,18 @@ def complete_configured_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of the secrets in the configuration."""
-    return _completions(prefix, lambda: _configured_secret_names(_config_file(context)))
+    return _completions_within_timeout(
+        prefix, lambda: _configured_secret_names(_config_file(context))
+    )
 
 
 def complete_unmapped_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of mirrored secrets that are missing from the configuration."""
-    return _completions(prefix, lambda: _mirrored_names_without_entry(_config_file(context)))
+    return _completions_within_timeout(
+        prefix, lambda: _mirrored_names_without_entry(_config_file(context))
+    )
 
 
 def _config_file(context: click.Context) -> str:
@@ -72,7 +76,9 @@ def _config_file(context: click.Context) -> str:
     return (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
 
 
-def _completions(prefix: str, names: Callable[[], Iterable[str]]) -> list[CompletionItem]:
+def _completions_within_timeout(
+    prefix: str, names: Callable[[], Iterable[str]]
+) -> list[CompletionItem]:
     import bridge.config.include  # noqa: F401 - on a busy machine, this alone exceeds the timeout
 
     candidates: list[str] = []

@@ -36,14 +36,14 @@ def show(options: Options, *, resolved: bool) -> None:
     It contains everything that `include` names, with `defaults` applied to each secret. Use it for
     a stack, since a Docker config is a single file.
     """
-    from bridge.config.one_file import for_json, merged_configuration, to_yaml
+    from bridge.config.one_file import merged_configuration, to_yaml, with_file_modes_as_strings
 
     options.load()
     document = merged_configuration(options.config, os.environ if resolved else None)
     if proxy := document["vault"].get("proxy"):
         document["vault"]["proxy"] = re.sub(r"//.*@", "//REDACTED@", proxy)
     if options.as_json:
-        print_json(for_json(document))
+        print_json(with_file_modes_as_strings(document))
     else:
         click.echo(to_yaml(document), nl=False)
 
@@ -137,7 +137,7 @@ def convert(
         say(
             "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
         )
-    for line in _next_steps(result, compose_stack):
+    for line in _next_steps_after_convert(result, compose_stack):
         say(line, err=True)
     if options.as_json:
         print_json({"secrets": result.secrets})
@@ -145,7 +145,7 @@ def convert(
         click.echo(result.text, nl=False)
 
 
-def _next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
+def _next_steps_after_convert(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     if not result.secrets and stack.is_running:
         yield "No service uses a hand-made secret that needs an entry."
     elif not result.secrets:

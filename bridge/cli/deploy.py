@@ -88,8 +88,8 @@ def deploy(options: Options, /, **given: Any) -> None:
 def _review_and_prepare_deploy(
     options: Options, deployment: Deployment, folder: Path, arguments: Mapping[str, Any]
 ) -> None:
-    from bridge.sidecar.deployment import HAPROXY, install_secrets
-    from bridge.sidecar.former_configs import own_configs
+    from bridge.sidecar.deployment import HAPROXY, write_secret_files
+    from bridge.sidecar.former_configs import ids_of_configs_created_by_deploy
     from bridge.sidecar.launcher import MODE
     from bridge.sidecar.progress import ExpectedDeployment
 
@@ -98,9 +98,9 @@ def _review_and_prepare_deploy(
     published = os.environ.get("BRIDGE_PULLED", ""), deployment.deployed_image("bridge")
     images = {
         "bridge": deployment.engine.image_with_digest(launcher.image, published),
-        "proxy": arguments["proxy_image"] or deployment.deployed_haproxy() or HAPROXY,
+        "proxy": arguments["proxy_image"] or deployment.deployed_haproxy_image() or HAPROXY,
     }
-    install_secrets(deployment.read_secrets())
+    write_secret_files(deployment.read_secrets())
     for line in _describe_changes(deployment, images):
         say(line, err=options.as_json)
     code = _review_plan_and_findings(options, deployment, force=arguments["force"])
@@ -130,7 +130,7 @@ def _review_and_prepare_deploy(
             files += [(f"{file}.old", present, 0o644)] * bool(present) + [(str(file), text, 0o644)]
     expected = asdict(ExpectedDeployment.of(deployment))
     # Listed now, since a later config may be that of somebody else's deploy, and not yet in a spec.
-    configs = own_configs(deployment.engine, launcher.stack)
+    configs = ids_of_configs_created_by_deploy(deployment.engine, launcher.stack)
     prepared = {"stack": expected, "files": files, "configs": configs}
     (folder / _EXPECTED).write_text(json.dumps(prepared))
     deployment.write(folder, images, registry_auth=arguments["with_registry_auth"])
@@ -172,11 +172,11 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
     from bridge.report.findings import print_findings
     from bridge.report.status.plan import print_plan
     from bridge.sidecar.checks import downgrade_unreachable_database
-    from bridge.sidecar.edits import undeployed_edit
+    from bridge.sidecar.edits import describe_undeployed_edit
 
     out, configuration = console(stderr=options.as_json), deployment.configuration
     findings = run_checks(options, configuration)
-    if not undeployed_edit(deployment.engine, deployment.launcher, Path(options.config)):
+    if not describe_undeployed_edit(deployment.engine, deployment.launcher, Path(options.config)):
         # its outage must not stop an upgrade
         findings = list(map(downgrade_unreachable_database, findings))
     code = max(finding.code for finding in findings)
@@ -198,7 +198,7 @@ def _wait_and_finish_deploy(
 ) -> None:
     from bridge.report.status.origin import leader_json
     from bridge.sidecar.engine import open_engine
-    from bridge.sidecar.former_configs import remove_unused
+    from bridge.sidecar.former_configs import remove_unused_configs
     from bridge.sidecar.progress import ExpectedDeployment, wait_for_deploy
 
     prepared = json.loads((folder / _EXPECTED).read_text())
@@ -213,7 +213,7 @@ def _wait_and_finish_deploy(
             say(f"Warning: {error.message}", err=True)
     try:
         with open_engine() as engine:
-            remove_unused(engine, prepared["configs"])
+            remove_unused_configs(engine, prepared["configs"])
     except SwarmError as error:
         say(f"Warning: unused Docker configs stay until the next deploy: {error}", err=True)
     if options.as_json:

@@ -103,7 +103,7 @@ def evidence(
     )
     verdict = _mask_secrets_in_messages(verdict).for_period(since, until)
     record_filter = RecordFilter(secret, service, since, until)
-    _require_known_names(record_filter, verdict.records, configuration)
+    _require_known_secret_and_service_names(record_filter, verdict.records, configuration)
     if not verdict.records:
         scope = f" of the instance {configuration.desired.instance}" if configuration else ""
         notes.append(f"there is no record{scope}: with `audit` set, each act gets one")
@@ -132,7 +132,7 @@ def _verify_evidence_log(
     log_exists = bool(files) or _file_exists(paths[0])
     try:
         # Before the log: a running bridge writes each record before it moves the head.
-        head, head_note = _read_chain_head_from_swarm(configuration, offline=offline)
+        head, head_note = _read_audit_head_from_swarm(configuration, offline=offline)
     except SwarmError as error:
         if not log_exists:
             raise  # only the swarm knows whether there should be one
@@ -144,7 +144,7 @@ def _verify_evidence_log(
             hint="let the bridge that runs read its configuration again (SIGHUP), and rotate"
             " something",
         )
-    with _open_verifier(configuration, public_key, offline=offline) as (check, verifier):
+    with _open_signature_verifier(configuration, public_key, offline=offline) as (check, verifier):
         lines = list(_read_log_lines(paths)) if log_exists else []
         key = None if public_key else _transit_key_name(configuration)
         lines = _lines_of_instance(lines, configuration)
@@ -325,7 +325,7 @@ def _lines_of_instance(
     return lines
 
 
-def _require_known_names(
+def _require_known_secret_and_service_names(
     record_filter: RecordFilter, records: Sequence[Record], configuration: Configuration | None
 ) -> None:
     """Raise ``NoEvidence`` if a name is neither in the records nor in the configuration.
@@ -360,7 +360,7 @@ def _max_age_by_secret(
     """Return ``max_age`` of each requested secret; with a service filter, of those with records."""
     if configuration is None:
         return {}
-    limits = _tree_max_ages(configuration.desired.trees, records)
+    limits = _max_ages_of_tree_secrets(configuration.desired.trees, records)
     limits |= {secret.name: secret.max_age for secret in configuration.desired.secrets}
     if record_filter.service:
         with_records = {
@@ -370,7 +370,9 @@ def _max_age_by_secret(
     return {n: limit for n, limit in limits.items() if record_filter.secret in ("", n)}
 
 
-def _tree_max_ages(trees: Sequence[Tree], records: Sequence[Record]) -> dict[str, float | None]:
+def _max_ages_of_tree_secrets(
+    trees: Sequence[Tree], records: Sequence[Record]
+) -> dict[str, float | None]:
     """Return ``max_age`` of the secrets of trees, matched by the source paths in the records."""
     limits: dict[str, float | None] = {}
     for record in records:
@@ -394,7 +396,7 @@ def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
 
 
 @contextmanager
-def _open_verifier(
+def _open_signature_verifier(
     configuration: Configuration | None, public_key: str | None, *, offline: bool
 ) -> Iterator[tuple[SignatureCheck | None, str]]:
     """Yield a signature check and the verifier's name; None and empty if there is no verifier."""
@@ -430,7 +432,7 @@ def _signature_notes(verdict: ChainVerdict, verifier: str) -> list[str]:
     return [f"{note}; those after it are not signed yet" if is_plain else note]
 
 
-def _read_chain_head_from_swarm(
+def _read_audit_head_from_swarm(
     configuration: Configuration | None, *, offline: bool
 ) -> tuple[AuditHead | None, str]:
     """Return the chain's head from the swarm, if available, and a note on that comparison.

@@ -84,7 +84,7 @@ def guard(
     if not options.has_config_file:
         raise click.UsageError(f"there is no {options.config}: name the bridge's file with -c")
     refuse_new_privileges()
-    signals = _receive_signals()
+    signals = _start_queueing_signals()
     with _report_listen_outcome(listen):
         server = Guard(rules, listen, str(engine))
     server.check_engine()
@@ -99,7 +99,7 @@ def guard(
             continue
         if received != signal.SIGHUP:
             deadline = time.monotonic() + handover
-            while time.monotonic() < deadline and not server.is_replaced():
+            while time.monotonic() < deadline and not server.is_replaced_by_another_guard():
                 time.sleep(0.1)
             server.stop()
             log.info(Event.STOPPED)
@@ -113,7 +113,7 @@ def guard(
     sys.exit(Exit.UNEXPECTED)
 
 
-def _receive_signals() -> queue.Queue[int]:
+def _start_queueing_signals() -> queue.Queue[int]:
     """Block the guard's signals for all later threads, and return a queue that receives them."""
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     signals: queue.Queue[int] = queue.Queue()

@@ -53,7 +53,11 @@ def prepare_launched_command(config: str, command: str, arguments: dict[str, obj
         _try_warn_of_undeployed_edit(command)
         return config
     if not was_started_by_launcher():
-        if command in _COMMANDS_ON_EDITED_CONFIG and os.path.ismount(config) and _is_in_a_task():
+        if (
+            command in _COMMANDS_ON_EDITED_CONFIG
+            and os.path.ismount(config)
+            and _runs_inside_bridge_task()
+        ):
             say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
         return config
     from bridge.sidecar.engine import open_engine
@@ -87,13 +91,13 @@ def _try_warn_of_undeployed_edit(command: str) -> None:
 
 def _warn_of_undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> None:
     """Say if the running stack lacks an edit, which often explains a command's answer."""
-    from bridge.sidecar.edits import undeployed_edit
+    from bridge.sidecar.edits import describe_undeployed_edit
 
-    if edit := undeployed_edit(engine, launcher, config):
+    if edit := describe_undeployed_edit(engine, launcher, config):
         say(f"Note: {edit}.", err=True)
 
 
-def _is_in_a_task() -> bool:
+def _runs_inside_bridge_task() -> bool:
     return bool(os.environ.get("BRIDGE_HOST") and this_container())
 
 
@@ -104,7 +108,11 @@ def _prepare_with_deployed_config(
 
     Return the path of a copy of its configuration; empty if none is deployed.
     """
-    from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, adopt_environment, install_secrets
+    from bridge.sidecar.deployment import (
+        CONFIG_PATH_IN_TASK,
+        export_stack_environment,
+        write_secret_files,
+    )
     from bridge.sidecar.engine import container_spec, mounted_secrets
     from bridge.sidecar.stand_in import join_deployed_networks
 
@@ -116,11 +124,13 @@ def _prepare_with_deployed_config(
         with suppress(SwarmError):  # the login needs a task too, and warns below
             join_deployed_networks(engine, launcher, service)
     _warn_of_undeployed_edit(engine, launcher, launcher.config)
-    adopt_environment(dict(variable.partition("=")[::2] for variable in container.get("Env") or ()))
+    export_stack_environment(
+        dict(variable.partition("=")[::2] for variable in container.get("Env") or ())
+    )
     if login:
         names = mounted_secrets(container)
         try:
-            install_secrets(engine.read_secrets(names, service, launcher.stack, launcher.image))
+            write_secret_files(engine.read_secrets(names, service, launcher.stack, launcher.image))
         except SwarmError as error:
             say(f"Warning: Vault cannot be asked: {error}", err=True)
     copy = Path(tempfile.gettempdir(), "deployed.yaml")  # private to this container
@@ -131,8 +141,8 @@ def _prepare_with_deployed_config(
 def _prepare_with_local_config(
     engine: OperatorEngine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
-    from bridge.sidecar.deployment import Deployment, install_secrets
-    from bridge.sidecar.edits import awaits_adoption
+    from bridge.sidecar.deployment import Deployment, write_secret_files
+    from bridge.sidecar.edits import has_hand_made_secret_named_like_entry
     from bridge.sidecar.stand_in import join_networks
 
     deployment = Deployment(engine, launcher, config)
@@ -143,13 +153,13 @@ def _prepare_with_local_config(
     if command != "adopt":
         if staleness := deployment.stale_folder_warning():
             say(f"Note: {staleness}.", err=True)
-        elif command != "policy" or not awaits_adoption(engine, entries):
+        elif command != "policy" or not has_hand_made_secret_named_like_entry(engine, entries):
             _warn_of_undeployed_edit(engine, launcher, Path(config))
     if login:
-        install_secrets(deployment.read_secrets())
+        write_secret_files(deployment.read_secrets())
 
 
-def bridges_environment() -> dict[str, str]:
+def environment_with_stack_vault_variables() -> dict[str, str]:
     """Return the environment with the stack's variables for Vault in place of the operator's."""
     if not was_started_by_launcher():
         return dict(os.environ)
@@ -179,21 +189,22 @@ def stack_has_guard() -> bool:
     return proxy is not None and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
 
 
-def stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:
+def with_stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:
     """Return the other findings, and with a launcher the conflicts of configuration and stack."""
     findings = list(others)
     if not was_started_by_launcher():
         return findings
-    from bridge.sidecar.checks import check_stack, with_networks
+    from bridge.sidecar.checks import check_stack, with_network_hint_if_unreachable
     from bridge.sidecar.deployment import Deployment
     from bridge.sidecar.engine import open_engine
     from bridge.sidecar.launcher import Launcher
 
     with open_engine() as engine:
         deployment = Deployment(engine, Launcher.of(os.environ), config)
-        findings = [with_networks(finding, deployment) for finding in findings]
+        findings = [with_network_hint_if_unreachable(finding, deployment) for finding in findings]
         return [*findings, *check_stack(deployment, config)]
 
 
 # Former names, which are released.
+stack_findings = with_stack_findings
 prepared = prepare_launched_command

@@ -81,9 +81,9 @@ def policy(
     desired, vault = configuration.desired, configuration.settings.vault
     is_for_others = any((custody, pipeline, reader, requester))
     prints_own = any((only, options.as_json, not is_for_others))
-    kept = _rules_for_leftover_credentials(configuration, warns=only) if prints_own else []
+    kept = _rules_for_credentials_without_entry(configuration, warns=only) if prints_own else []
     bridge_parts, reader_parts = (
-        written.policy_parts(desired, vault, kept),
+        written.bridge_token_policies(desired, vault, kept),
         written.reader_policies(desired, vault),
     )
     custody_parts = {written.custody_policy_name(vault): written.custody_hcl(desired, vault)}
@@ -122,7 +122,9 @@ def _print_docker_proxy_rules(options: Options) -> None:
         click.echo(engine_policy.haproxy_config(), nl=False)
 
 
-def _rules_for_leftover_credentials(configuration: Configuration, *, warns: bool) -> list[Rule]:
+def _rules_for_credentials_without_entry(
+    configuration: Configuration, *, warns: bool
+) -> list[Rule]:
     """Return the rules for credentials in the swarm that no entry covers, and say so on stderr.
 
     Args:

@@ -6,7 +6,7 @@ import os
 
 from bridge.cli.output import say
 from bridge.cli.shared import Options
-from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mounts, own_mount
+from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
 from bridge.config.without_vault import load_without_vault
 from bridge.errors import ConfigError
 
@@ -22,16 +22,18 @@ def proposed_mount(options: Options, remedy: str) -> str:
     try:
         configuration = load_without_vault(options.config, os.environ)
     except ConfigError:
-        _warn_of_doubtful_mount(DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}")
+        _warn_that_proposed_mount_may_be_wrong(
+            DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}"
+        )
         return DEFAULT_MOUNT
     vault = configuration.settings.vault
-    mount = own_mount(vault)
+    mount = kv_mount_for_new_paths(vault)
     if others := sorted(kv_mounts(configuration.desired, vault) - {mount}):
-        _warn_of_doubtful_mount(
+        _warn_that_proposed_mount_may_be_wrong(
             mount, f"though the configuration uses {', '.join(others)}. {remedy}"
         )
     return mount
 
 
-def _warn_of_doubtful_mount(mount: str, doubt: str) -> None:
+def _warn_that_proposed_mount_may_be_wrong(mount: str, doubt: str) -> None:
     say(f"Warning: the mount {mount}/ is proposed, {doubt}.", err=True)

@@ -80,7 +80,7 @@ def render(
     if own and (env or compose_version or instance):
         raise click.UsageError("--own is a file of its own, with the stack's version")
     if own:
-        _print_override_for_bridge_configs(options)
+        _print_compose_override_for_own_configs(options)
         return
     absent = _print_current_secret_names(
         options, read_stack(files, stack), compose_version, instance, env=env
@@ -94,7 +94,7 @@ def render(
         sys.exit(Exit.HELD)
 
 
-def _print_override_for_bridge_configs(options: Options) -> None:
+def _print_compose_override_for_own_configs(options: Options) -> None:
     from bridge.runtime.text_files import read_bytes
     from bridge.setup.render import own_configs_override
 
@@ -120,11 +120,13 @@ def _print_current_secret_names(
         if by_keys:
             keys = _secret_names_by_stack_key(stack, desired, view)
             known_keys.update(key for key, name in keys.items() if name)
-            names = _without_aliases(names.by_key(keys), stack, keys, desired, view)
+            names = _drop_and_report_alias_keys(
+                names.by_stack_key(keys), stack, keys, desired, view
+            )
         _warn_of_unfinished_rollouts(names, view)
         by_instance[desired.instance] = names
     names = merge_names(by_instance)
-    if unknown_keys := [key for key in stack.used() if key not in known_keys]:
+    if unknown_keys := [key for key in stack.used_secrets() if key not in known_keys]:
         say(
             f"Left out, since they name no secret of the bridge: {', '.join(unknown_keys)}",
             err=True,
@@ -171,12 +173,12 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
         return instances
 
 
-def _without_aliases(
+def _drop_and_report_alias_keys(
     names: CurrentNames, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
 ) -> CurrentNames:
-    from bridge.setup.alias_keys import alias_keys
+    from bridge.setup.alias_keys import stack_keys_naming_aliases
 
-    aliases = alias_keys(stack, keys, desired, view)
+    aliases = stack_keys_naming_aliases(stack, keys, desired, view)
     names = names.without(aliases)
     if stack.services and aliases:
         say(f"Left alone, since they name an alias: {', '.join(aliases)}", err=True)
@@ -208,12 +210,16 @@ def _warn_of_unfinished_rollouts(names: CurrentNames, view: SwarmView) -> None:
 
 
 def _secret_names_by_stack_key(stack: Stack, desired: Desired, view: SwarmView) -> dict[str, str]:
-    from bridge.setup.render import assumed_keys, keys_in_configuration, keys_in_files
+    from bridge.setup.render import (
+        secret_names_by_key_from_configuration,
+        secret_names_by_key_from_stack_files,
+        secrets_with_unknown_stack_key,
+    )
 
     if stack.services:
-        return keys_in_files(stack, desired, view)
-    keys = keys_in_configuration(stack.name, desired, view)
-    if assumed := assumed_keys(stack.name, desired, view):
+        return secret_names_by_key_from_stack_files(stack, desired, view)
+    keys = secret_names_by_key_from_configuration(stack.name, desired, view)
+    if assumed := secrets_with_unknown_stack_key(stack.name, desired, view):
         say(
             f"This applies only where the stack's key is the secret's name: {', '.join(assumed)}."
             " `vault-bridge render COMPOSE_FILE` takes the keys from the stack.",

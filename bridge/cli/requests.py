@@ -20,7 +20,7 @@ from bridge.cli.shared import (
     OptionalValue,
     Options,
     command,
-    has_default_timeout,
+    is_timeout_option_omitted,
     parse_version_or_name,
     print_json,
 )
@@ -54,7 +54,7 @@ _TIMEOUT = Duration(
 )
 
 
-def _request_command(
+def _as_request_command(
     wait: click.Option | None = _WAIT,
     *,
     is_rollback: bool = False,
@@ -103,7 +103,7 @@ def _command_callback(
         from bridge.runtime.processes import this_account
         from bridge.servers.swarm import Swarm
 
-        configuration, desired, docker = _load_for_request(options, urgent=urgent)
+        configuration, desired, docker = _load_configuration_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
             read_vault = partial(ask_leader_to_read_vault, swarm, desired.instance, Clock())
             if is_rollback and configuration and arguments["to"] is None:
@@ -165,9 +165,9 @@ def _wait_for_all_requests(
     began = time.monotonic()
     codes = []
     for name in names:
-        spent = 0 if has_default_timeout() else int(time.monotonic() - began)
+        spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)
-        for warning in operator.expect_latest_writes(name):
+        for warning in operator.add_latest_vault_writes_to_wait_for(name):
             say(warning, err=True)
         expected = [each for each in operator.expected if name in ("", each.secret)]
         plan = follow(name, remaining, expected=expected)
@@ -211,7 +211,7 @@ def _request_only_recorded_message(
     return f"The request is only recorded: `{status}` shows whether the bridge has carried it out."
 
 
-def _load_for_request(
+def _load_configuration_for_request(
     options: Options, *, urgent: bool
 ) -> tuple[Configuration | None, Desired, DockerSettings]:
     """Return the configuration, and the parts of it that a request needs.
@@ -221,7 +221,7 @@ def _load_for_request(
     Raises:
         ConfigError: The file has errors, and the command is not urgent or they affect those parts.
     """
-    from bridge.config import load_swarm
+    from bridge.config import load_instance_and_docker_settings
     from bridge.model.configuration.desired import Desired
 
     try:
@@ -229,7 +229,7 @@ def _load_for_request(
     except ConfigError as error:
         if not urgent:
             raise
-        swarm_settings = load_swarm(options.config, os.environ, error)
+        swarm_settings = load_instance_and_docker_settings(options.config, os.environ, error)
         say(f"{error}\nThis command does not need the rest of the file.", err=True)
         return None, Desired(instance=swarm_settings.instance, secrets=()), swarm_settings.docker
     return configuration, configuration.desired, configuration.settings.docker
@@ -268,7 +268,7 @@ def _wait_for_result(
             afresh=afresh,
             tell=print_progress,
             show=screen.publish,
-            outlasts_rollouts=has_default_timeout(),
+            outlasts_rollouts=is_timeout_option_omitted(),
             expected=expected,
         )
 
@@ -302,7 +302,7 @@ def _print_nothing(_text: str) -> None:
     """Drop a progress line."""
 
 
-@_request_command(wait=None, urgent=True)
+@_as_request_command(wait=None, urgent=True)
 @click.argument("name", default="", shell_complete=complete_configured_names)
 def pause(operator: Operator, *, name: str, reason: str) -> str:
     """Pause the rollouts of one secret, or of all.
@@ -313,7 +313,7 @@ def pause(operator: Operator, *, name: str, reason: str) -> str:
     return operator.pause(name, reason)
 
 
-@_request_command(afresh=True, urgent=True)
+@_as_request_command(afresh=True, urgent=True)
 @click.argument("name", default="", shell_complete=complete_configured_names)
 def resume(operator: Operator, *, name: str, reason: str) -> str:
     """Lift the pause of one secret, or of all; if nothing is paused, undo the `rollback`.
@@ -323,7 +323,7 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
     return operator.resume(name, reason)
 
 
-@_request_command(is_rollback=True, urgent=True)
+@_as_request_command(is_rollback=True, urgent=True)
 @click.argument("name", shell_complete=complete_configured_names)
 @click.option(
     "--to",
@@ -343,7 +343,7 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
     return operator.rollback(name, to, reason)
 
 
-@_request_command(afresh=True, urgent=True)
+@_as_request_command(afresh=True, urgent=True)
 @click.argument("name", shell_complete=complete_configured_names)
 @click.argument("more", nargs=-1, metavar="[NAME]...", shell_complete=complete_configured_names)
 def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] = ()) -> str:
@@ -354,7 +354,7 @@ def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] =
     return operator.retry(name, reason, more=more)
 
 
-@_request_command(wait=_WAIT_UNTIL)
+@_as_request_command(wait=_WAIT_UNTIL)
 @click.argument("name", shell_complete=complete_configured_names)
 @click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
 @click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
@@ -367,7 +367,7 @@ def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reas
     return operator.rotate(name, reason, at_once=now, first=revoke_first)
 
 
-@_request_command()
+@_as_request_command()
 @click.argument("name", shell_complete=complete_configured_names)
 def resync(operator: Operator, *, name: str, reason: str) -> str:
     """Recreate the current version with the present `format`, `template` and so on, and roll it.
@@ -377,7 +377,7 @@ def resync(operator: Operator, *, name: str, reason: str) -> str:
     return operator.resync(name, reason)
 
 
-@_request_command()
+@_as_request_command()
 @click.argument("name", default="", shell_complete=complete_configured_names)
 @click.option(
     "--all-waves",
@@ -402,7 +402,7 @@ def approve(
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)
 
 
-@_request_command(wait=None)
+@_as_request_command(wait=None)
 @click.argument("name", shell_complete=complete_unmapped_names)
 def forget(operator: Operator, *, name: str, reason: str) -> str:
     """Remove the versions of a secret that is no longer in the configuration.

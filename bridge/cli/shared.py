@@ -212,7 +212,7 @@ class Options:
         return configuration
 
 
-def _store_option(context: click.Context, option: click.Parameter, value: object) -> None:
+def _store_common_option(context: click.Context, option: click.Parameter, value: object) -> None:
     """Store a common option; a value after the command's name overrides one before it."""
     name, value = str(option.name), "" if value is None else value
     on_command_line = context.get_parameter_source(name) is ParameterSource.COMMANDLINE
@@ -229,14 +229,14 @@ COMMON_OPTIONS: tuple[click.Option, ...] = (
         default=DEFAULT_CONFIG,
         show_default=True,
         expose_value=False,
-        callback=_store_option,
+        callback=_store_common_option,
         help="The configuration file; $BRIDGE_CONFIG names it too.",
     ),
     click.Option(
         ["-v", "--verbose"],
         is_flag=True,
         expose_value=False,
-        callback=_store_option,
+        callback=_store_common_option,
         help="Same as `--log-level debug`, unless a level is given.",
     ),
     click.Option(
@@ -245,7 +245,7 @@ COMMON_OPTIONS: tuple[click.Option, ...] = (
         type=click.Choice(tuple(logs.LEVELS), case_sensitive=False),
         envvar="BRIDGE_LOG_LEVEL",
         expose_value=False,
-        callback=_store_option,
+        callback=_store_common_option,
         help="Log this level and above: debug, info (the default), warning or error;"
         " $BRIDGE_LOG_LEVEL sets it too.",
     ),
@@ -255,7 +255,7 @@ COMMON_OPTIONS: tuple[click.Option, ...] = (
         type=click.Choice(logs.FORMATS, case_sensitive=False),
         envvar="BRIDGE_LOG_FORMAT",
         expose_value=False,
-        callback=_store_option,
+        callback=_store_common_option,
         help="Write log lines as json or text; text on a terminal and json elsewhere by default."
         " $BRIDGE_LOG_FORMAT sets it too.",
     ),
@@ -263,7 +263,7 @@ COMMON_OPTIONS: tuple[click.Option, ...] = (
         ["--json", "as_json"],
         is_flag=True,
         expose_value=False,
-        callback=_store_option,
+        callback=_store_common_option,
         help="Print JSON; log lines are JSON too, even on a terminal.",
     ),
 )
@@ -298,7 +298,7 @@ class Duration(click.Option):
         super().__init__(*args, metavar="DURATION", callback=parse_duration_option, **kwargs)
 
 
-def has_default_timeout() -> bool:
+def is_timeout_option_omitted() -> bool:
     """Return whether the running command got no ``--timeout``, and so waits for a rollout's end."""
     context = click.get_current_context(silent=True)
     source = context.get_parameter_source("timeout") if context else None

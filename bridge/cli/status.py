@@ -170,9 +170,9 @@ def _read_swarm_and_status(
         )
         view = read_swarm_view(swarm, desired.instance, now, rollout=desired.rollout)
         inferred = _plan_without_vault(view, desired, leading, now) if leading or slow else None
-    result = _status_result(configuration, inferred, ask_vault=ask_vault, slow=slow)
+    result = _plan_for_status(configuration, inferred, ask_vault=ask_vault, slow=slow)
     leader = holder.host if holder and holder.leads(now) else ""
-    if leader and not ask_vault and _prefers_leader_view(holder, result.unreachable):
+    if leader and not ask_vault and _should_show_leader_status_instead(holder, result.unreachable):
         plan = inferred or _plan_without_vault(view, desired, holder, now)
         result = _StatusResult(plan, unreachable=result.unreachable)
     vault_problems = leading.seen if leading else {}
@@ -196,7 +196,7 @@ def _read_swarm_and_status(
     )
 
 
-def _prefers_leader_view(leader: LeaderLeaseHolder | None, vault_error: str) -> bool:
+def _should_show_leader_status_instead(leader: LeaderLeaseHolder | None, vault_error: str) -> bool:
     """Return whether the leader's view replaces that of a command that Vault did not serve."""
     from bridge.model.vault.view import ALL_SECRETS
 
@@ -313,7 +313,7 @@ class _StatusResult:
     unreachable: str = ""
 
 
-def _status_result(
+def _plan_for_status(
     configuration: Configuration, inferred: Plan | None, *, ask_vault: bool, slow: bool
 ) -> _StatusResult:
     """Use the swarm alone if that is enough, else also the local bridge or Vault.

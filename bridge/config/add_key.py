@@ -11,7 +11,7 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigError
 
 
-def with_key(text: str, parent: Key, name: str, value: str) -> str | None:
+def yaml_text_with_key_added(text: str, parent: Key, name: str, value: str) -> str | None:
     """Return the text with ``name: value`` in a mapping; None if more than that would change.
 
     Name and value must need no quotes.

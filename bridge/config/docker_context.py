@@ -14,7 +14,7 @@ from bridge.runtime.text_files import read_text
 _TLS_FILES = {"ca_file": "ca.pem", "cert_file": "cert.pem", "key_file": "key.pem"}
 
 
-def current_engine(environ: Mapping[str, str]) -> tuple[dict[str, str], str]:
+def docker_settings_from_environment(environ: Mapping[str, str]) -> tuple[dict[str, str], str]:
     """Return keys for the section ``docker``, and their origin; none for the default socket.
 
     The order is Docker's: ``$DOCKER_HOST``, ``$DOCKER_CONTEXT``, ``docker context use``.
@@ -71,3 +71,7 @@ def _docker_host_and_tls_settings(host: str, certificates: Path | None) -> dict[
 def _context_error(origin: str, problem: str) -> ConfigError:
     message = f"{problem}; see `docker context ls`, or set `docker.host`"
     return ConfigError((ConfigProblem(origin, 0, "docker.host", message),))
+
+
+# Former names, which are released.
+current_engine = docker_settings_from_environment

@@ -30,7 +30,7 @@ def json_schema() -> dict[str, Any]:
         for name, field in model["properties"].items():
             if (model["title"], name) in docs:
                 field.setdefault("description", docs[model["title"], name])
-            model["properties"][name] = _tidy_field(field)
+            model["properties"][name] = _format_field_for_json_schema(field)
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **schema,
@@ -72,7 +72,7 @@ def _add_inherited_docstrings(
                     docstrings.setdefault((model.__name__, name), inherited)
 
 
-def _tidy_field(field: dict[str, Any]) -> dict[str, Any]:
+def _format_field_for_json_schema(field: dict[str, Any]) -> dict[str, Any]:
     """Return a field with its default in the file's notation; a section's default is dropped."""
     field.pop("title", None)
     if "description" in field:
@@ -85,7 +85,7 @@ def _tidy_field(field: dict[str, Any]) -> dict[str, Any]:
     return dict(sorted(field.items()))
 
 
-def keys_at(key_path: tuple[str | int, ...]) -> list[str]:
+def allowed_keys_below(key_path: tuple[str | int, ...]) -> list[str]:
     """Return the keys allowed below a key path, for suggestions; empty if any key is allowed."""
     schema = _model_schema(kinds.KINDS)
     nodes = [schema]
@@ -117,3 +117,7 @@ def _alternative_schemas(schema: dict[str, Any], node: dict[str, Any]) -> list[d
             for alternative in _alternative_schemas(schema, option)
         ]
     return [node]
+
+
+# Former names, which are released.
+keys_at = allowed_keys_below

@@ -14,7 +14,7 @@ DEFAULT_MOUNT = StatusSettings().mount
 """The mount of a development server. In a company's Vault it often belongs to another team."""
 
 
-def own_mount(vault: VaultSettings) -> str:
+def kv_mount_for_new_paths(vault: VaultSettings) -> str:
     """Return the mount for new paths: that of the status, where `init` writes its ``--mount``."""
     return vault.status.mount if vault.status else DEFAULT_MOUNT
 

@@ -14,7 +14,7 @@ from pydantic import ValidationError
 
 from bridge.config import schema
 from bridge.config.defaults import apply_defaults
-from bridge.config.docker_context import current_engine
+from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
@@ -34,7 +34,7 @@ from bridge.config.service_rules import service_rules
 from bridge.config.validation_errors import problems_from_pydantic
 from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.keys.locations import in_folder
+from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
 from bridge.keys.vault_variables import vault_from_environment as vault_from_environment  # noqa: PLC0414 - released here
 from bridge.model.configuration.desired import (
@@ -68,10 +68,10 @@ from bridge.model.configuration.settings import (
     Trigger,
     VaultSettings,
     listen_address,
-    name_in_vault,
+    vault_policy_and_role_name,
 )
 from bridge.model.configuration.window import Window
-from bridge.model.versions.names import name_of_file
+from bridge.model.versions.names import docker_base_name_of_file
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
 from bridge.sources.validation import as_mapping
@@ -121,7 +121,9 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
     answered = {key for key, value in as_mapping(source.data.get("vault")).items() if value}
     # The bridge has a login of its own, so nobody expects it to take the operator's token.
     ignored = tuple(
-        variables_of(source.data, environ).ignored_variable_warnings({*answered, TOKEN})
+        vault_variables_for_configuration(source.data, environ).ignored_variable_warnings(
+            {*answered, TOKEN}
+        )
     )
     from_environment = fill_from_environment(source.data, environ)
     problems = [*source.problems, *cross_key_errors(source)]
@@ -153,7 +155,9 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
     return Configuration(desired, settings, warnings, ignored)
 
 
-def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> SwarmOnlyConfig:
+def load_instance_and_docker_settings(
+    file: str, environ: Mapping[str, str], mistakes: ConfigError
+) -> SwarmOnlyConfig:
     """Read the instance name and the engine from a file that has errors elsewhere.
 
     An incident must not wait for a half-edited file. An unknown top-level key may be a misspelling
@@ -174,7 +178,7 @@ def load_swarm(file: str, environ: Mapping[str, str], mistakes: ConfigError) -> 
     fill_from_environment(data, environ)
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
-    resolve_path = partial(in_folder, Path(file).absolute().parent)
+    resolve_path = partial(resolve_path_in_folder, Path(file).absolute().parent)
     return SwarmOnlyConfig(str(instance), _build_docker_settings(docker, resolve_path))
 
 
@@ -199,11 +203,13 @@ def _split_into_secret_batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]
 def fill_from_environment(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
     """Fill absent keys from the environment; return the variable behind each dotted key."""
     return _fill_vault_keys_from_environment(
-        data, variables_of(data, environ)
+        data, vault_variables_for_configuration(data, environ)
     ) | _fill_docker_keys_from_environment(data, environ)
 
 
-def variables_of(data: dict[str, Any], environ: Mapping[str, str]) -> VaultVariables:
+def vault_variables_for_configuration(
+    data: dict[str, Any], environ: Mapping[str, str]
+) -> VaultVariables:
     """Return the variables that count for a configuration's absent keys below ``vault``."""
     has_address = as_mapping(data.get("vault")).get("address") is not None
     return VaultVariables.of_bridge(environ, has_address=has_address)
@@ -227,7 +233,7 @@ def _fill_docker_keys_from_environment(
     given = data.get("docker") or {}
     if not isinstance(given, dict) or given.get("host") is not None:
         return {}
-    keys, origin = current_engine(environ)
+    keys, origin = docker_settings_from_environment(environ)
     if not keys:
         return {}
     if any(given.get(key) for key in ("ca_file", "cert_file", "key_file")):
@@ -272,13 +278,15 @@ def _build_desired_state(
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),
         max_services=document.limits.max_services if document.limits else None,
-        discovery=_build_discovery_grants(document.discovery) if document.discovery else (),
+        discovery=_build_grants_from_allow_services(document.discovery)
+        if document.discovery
+        else (),
         trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
         verify=verify,
     )
 
 
-def _build_discovery_grants(discovery: Discovery) -> tuple[Grant, ...]:
+def _build_grants_from_allow_services(discovery: Discovery) -> tuple[Grant, ...]:
     allowed = discovery.allow_services.items()
     return tuple(Grant(services, tuple(secrets)) for services, secrets in allowed)
 
@@ -296,7 +304,7 @@ def _build_desired_secret(
 ) -> DesiredSecret:
     namespace = document.vault.namespace or ""
     kind, section = source_section_of(secret, kinds.KINDS)
-    resolve_path, parts = partial(in_folder, folder), kind.parts(section, namespace)
+    resolve_path, parts = partial(resolve_path_in_folder, folder), kind.parts(section, namespace)
     content = _build_content_settings(
         secret, secret, password_file=resolve_path(secret.password_file), **parts
     )
@@ -346,7 +354,7 @@ def _file_and_alias_pairs(
     for file, alias in by_file.items():
         wanted = inherited if alias is None else alias
         if wanted:
-            yield file, name_of_file(name, file) if wanted is True else wanted
+            yield file, docker_base_name_of_file(name, file) if wanted is True else wanted
 
 
 def _is_alias_on_by_default(document: schema.Document) -> bool:
@@ -427,9 +435,9 @@ def _build_lease_rules(lease: Lease, namespace: str) -> LeaseRules:
 
 def _build_settings(document: schema.Document, folder: Path) -> Settings:
     """Build the settings; relative paths are resolved against the configuration's folder."""
-    vault, resolve_path = document.vault, partial(in_folder, folder)
+    vault, resolve_path = document.vault, partial(resolve_path_in_folder, folder)
     audit = _build_audit_settings(document.audit, resolve_path) if document.audit else None
-    policy = vault.policy or name_in_vault(document.instance)
+    policy = vault.policy or vault_policy_and_role_name(document.instance)
     trigger = document.poll.trigger
     return Settings(
         vault=VaultSettings(
@@ -514,5 +522,6 @@ def _build_notification_receiver(
 
 
 # Former names, which are released.
+load_swarm = load_instance_and_docker_settings
 SwarmPart = SwarmOnlyConfig
 fill_from = fill_from_environment

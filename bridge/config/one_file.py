@@ -10,7 +10,7 @@ from bridge.config.editor_schema import json_schema
 from bridge.config.include import read_with_includes
 from bridge.config.load import fill_from_environment
 from bridge.encode.yaml import Dumper, dump
-from bridge.keys.written import WrittenInt
+from bridge.keys.written import IntWithYamlText
 
 Json = dict[str, Any]
 
@@ -82,7 +82,8 @@ class _Dumper(Dumper):
 
 
 _Dumper.add_representer(
-    WrittenInt, lambda dumper, number: dumper.represent_scalar("tag:yaml.org,2002:int", number.text)
+    IntWithYamlText,
+    lambda dumper, number: dumper.represent_scalar("tag:yaml.org,2002:int", number.text),
 )
 
 
@@ -91,15 +92,16 @@ def to_yaml(data: Json) -> str:
     return dump(data, dumper=_Dumper)
 
 
-def for_json(value: Any, key: str = "") -> Any:
+def with_file_modes_as_strings(value: Any, key: str = "") -> Any:
     """Return configuration data with file modes as strings, since JSON has no octal numbers."""
     if isinstance(value, dict):
-        return {name: for_json(item, name) for name, item in value.items()}
+        return {name: with_file_modes_as_strings(item, name) for name, item in value.items()}
     if isinstance(value, list):
-        return [for_json(item) for item in value]
-    return value.text if key == "mode" and isinstance(value, WrittenInt) else value
+        return [with_file_modes_as_strings(item) for item in value]
+    return value.text if key == "mode" and isinstance(value, IntWithYamlText) else value
 
 
 # Former names, which are released.
+for_json = with_file_modes_as_strings
 one_file = merged_configuration
 written = to_yaml

@@ -18,12 +18,12 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
 from bridge.keys.durations import duration, duration_text
-from bridge.keys.values import docker_host, is_plain_and_remote
+from bridge.keys.values import docker_host, is_plain_http_to_remote_host
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
 from bridge.model.swarm.service import mount_path_of, short_target
-from bridge.model.versions.names import MAX_NAME, name_of_file
+from bridge.model.versions.names import MAX_NAME, docker_base_name_of_file
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
@@ -46,7 +46,7 @@ def cross_key_errors(source: YamlDocument) -> list[ConfigProblem]:
 def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
     """Return warnings about settings that are allowed but probably unintended."""
     warnings: list[tuple[Key, str]] = []
-    if is_plain_and_remote(address):
+    if is_plain_http_to_remote_host(address):
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
     if not (as_mapping(source.data.get("secrets")) or source.data.get("trees")):
@@ -59,7 +59,7 @@ def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
 
 def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
     for key, entries in _find_keys_matching(data, ("secrets", "*", "services", "*")):
-        if isinstance(entries, list) and _has_differing_owners(entries):
+        if isinstance(entries, list) and _gives_one_file_differing_owners_or_modes(entries):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
                 " last one: set the same values for all"
@@ -67,7 +67,7 @@ def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
             yield key, message
 
 
-def _has_differing_owners(entries: list[object]) -> bool:
+def _gives_one_file_differing_owners_or_modes(entries: list[object]) -> bool:
     """Return whether two entries of a service give one file different owners or modes."""
     by_file: dict[str, list[object]] = {}
     for entry in map(as_mapping, entries):
@@ -272,38 +272,42 @@ def _target_clashes(data: dict[str, Any]) -> ValidationErrors:
     for name, secret in as_mapping(data.get("secrets")).items():
         for service, entries in as_mapping(as_mapping(secret).get("services")).items():
             files = by_service.setdefault(service, _ServiceFileIndex())
-            for subkey, target in _service_targets(name, secret, entries):
+            for subkey, target in _file_targets_of_service(name, secret, entries):
                 if other := files.first_clash(target):
                     key = ("secrets", name, "services", service, *subkey, "target")
                     yield key, _clash_message(name, service, target, other)
                 files.add(name, target)
 
 
-def _service_targets(name: str, secret: object, entries: object) -> Iterator[tuple[Key, str]]:
+def _file_targets_of_service(
+    name: str, secret: object, entries: object
+) -> Iterator[tuple[Key, str]]:
     """Yield the targets of a service's entry or list of entries, each with its entry's subkey."""
     if not isinstance(entries, list):
-        for target in _entry_targets(name, secret, as_mapping(entries)):
+        for target in _file_targets_of_service_entry(name, secret, as_mapping(entries)):
             yield (), target
         return
     for index, entry in enumerate(entries):
-        for target in _entry_targets(name, secret, as_mapping(entry)):
+        for target in _file_targets_of_service_entry(name, secret, as_mapping(entry)):
             yield (index,), target
 
 
-def _entry_targets(name: str, secret: object, entry: Mapping[str, Any]) -> list[str]:
+def _file_targets_of_service_entry(
+    name: str, secret: object, entry: Mapping[str, Any]
+) -> list[str]:
     if isinstance(entry.get("target"), str):
         return [entry["target"]]
     if "target" in entry:
         return []  # malformed: the schema reports it
     if "file" in entry:
-        return [name_of_file(name, str(entry["file"]))]
-    return sorted(set(_docker_base_names(name, secret)))
+        return [docker_base_name_of_file(name, str(entry["file"]))]
+    return sorted(set(_docker_secret_names_without_version(name, secret)))
 
 
-def _docker_base_names(name: str, secret: object) -> list[str]:
+def _docker_secret_names_without_version(name: str, secret: object) -> list[str]:
     """Return the names of a secret's Docker secrets without ``_vN``: one for each file."""
-    files = files_in(secret) or [""]
-    return [name_of_file(name, str(file)) for file in files]
+    files = files_section_of(secret) or [""]
+    return [docker_base_name_of_file(name, str(file)) for file in files]
 
 
 def _clash_message(name: str, service: str, target: str, other: _ServiceFile) -> str:
@@ -353,14 +357,14 @@ def _as_list(value: object) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def files_in(secret: object) -> Mapping[str, Any]:
+def files_section_of(secret: object) -> Mapping[str, Any]:
     """Return the raw ``files`` of a secret."""
     return as_mapping(as_mapping(secret).get("files"))
 
 
 def secret_for_kind_checks(secret: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a secret as its kind should check it: one with ``files`` takes all fields."""
-    if not files_in(secret):
+    if not files_section_of(secret):
         return secret
     checked = {key: value for key, value in secret.items() if key not in _CONTENT_KEYS}
     checked["format"] = "json"
@@ -376,14 +380,14 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
     secrets = as_mapping(data.get("secrets"))
     owners = {name.lower(): f"the secret `{name}`" for name in secrets}
     for name, secret in secrets.items():
-        if files_in(secret):
+        if files_section_of(secret):
             yield from _misplaced_file_key_errors(name, secret)
-        for file, section in files_in(secret).items():
+        for file, section in files_section_of(secret).items():
             key = ("secrets", name, "files", file)
             for subkey, message in _file_content_errors(as_mapping(section)):
                 yield (*key, *subkey), message
 
-            stem = name_of_file(name, str(file))
+            stem = docker_base_name_of_file(name, str(file))
             if len(stem) > MAX_NAME:
                 yield key, f"`{stem}` has more than {MAX_NAME} characters: shorten one of the names"
             if other := owners.get(stem.lower()):
@@ -405,13 +409,13 @@ def _misplaced_file_key_errors(name: str, secret: Mapping[str, Any]) -> Validati
 
 def _file_sections(name: str, secret: object) -> Iterator[tuple[Key, str, Mapping[str, Any]]]:
     """Yield the key, stem and section of each file. A secret without ``files`` is one file."""
-    files = files_in(secret)
+    files = files_section_of(secret)
     if not files:
-        yield ("secrets", name), name_of_file(str(name), ""), as_mapping(secret)
+        yield ("secrets", name), docker_base_name_of_file(str(name), ""), as_mapping(secret)
     for file, section in files.items():
         yield (
             ("secrets", name, "files", file),
-            name_of_file(str(name), str(file)),
+            docker_base_name_of_file(str(name), str(file)),
             as_mapping(section),
         )
 
@@ -440,16 +444,16 @@ def _file_keystore_errors(
         yield "trailing_newline", "a keystore is not text: leave this out"
 
 
-def _former_name_clashes(data: Mapping[str, Any]) -> ValidationErrors:
+def _clashes_in_adopt_names(data: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error for each ``adopt_names`` entry with two owners: a stack's key needs one."""
     owners: dict[str, str] = {}
     for name, secret in as_mapping(data.get("secrets")).items():
-        owners |= {stem: stem for stem in _docker_base_names(name, secret)}
-        owners |= dict.fromkeys(_adopt_names(secret), name)
+        owners |= {stem: stem for stem in _docker_secret_names_without_version(name, secret)}
+        owners |= dict.fromkeys(_adopt_names_listed_in(secret), name)
     for key, file in _find_keys_matching(data, ("secrets", "*", "files", "*")):
         _, secret_name, _, file_name = key
-        stem = name_of_file(str(secret_name), str(file_name))
-        for former in _adopt_names(file):
+        stem = docker_base_name_of_file(str(secret_name), str(file_name))
+        for former in _adopt_names_listed_in(file):
             owner = owners.setdefault(former, stem)
             if owner != stem:
                 message = f"`{former}` stands for `{owner}` already: keep it in one place"
@@ -461,7 +465,7 @@ def _alias_errors(data: Mapping[str, Any]) -> ValidationErrors:
     owners: dict[str, str] = {}
     aliases: list[tuple[Key, str, str]] = []
     for name, secret in as_mapping(data.get("secrets")).items():
-        if files_in(secret) and isinstance(as_mapping(secret).get("alias"), str):
+        if files_section_of(secret) and isinstance(as_mapping(secret).get("alias"), str):
             message = "each of the `files` has its own name: move this there"
             yield ("secrets", name, "alias"), message
         for key, stem, section in _file_sections(name, secret):
@@ -476,7 +480,7 @@ def _alias_errors(data: Mapping[str, Any]) -> ValidationErrors:
             yield (*key, "alias"), f"`{alias}` stands for `{owner}`: choose another"
 
 
-def _adopt_names(section: object) -> list[str]:
+def _adopt_names_listed_in(section: object) -> list[str]:
     return [str(name) for name in _as_list(as_mapping(section).get("adopt_names"))]
 
 
@@ -525,7 +529,7 @@ _RULES = (
     _errors_from_source_kinds,
     file_errors,
     _alias_errors,
-    _former_name_clashes,
+    _clashes_in_adopt_names,
     _keystore_errors,
     _tree_errors,
     _lease_errors,
@@ -537,6 +541,7 @@ _RULES = (
 
 
 # Former names, which are released.
+files_in = files_section_of
 contradictions = cross_key_errors
 doubts = config_warnings
 for_its_kind = secret_for_kind_checks

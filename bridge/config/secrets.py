@@ -27,7 +27,7 @@ from bridge.keys.values import (
     ServiceName,
     ServicePattern,
     VaultPath,
-    in_folder,
+    resolve_path_in_folder,
 )
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
@@ -80,12 +80,12 @@ class Login(Model):
     """
 
 
-def _expand_url(value: object) -> object:
+def _expand_bare_url_to_mapping(value: object) -> object:
     return {"url": value} if isinstance(value, str) else value
 
 
 PrecheckSectionOrUrl = Annotated[
-    Login, BeforeValidator(_expand_url, json_schema_input_type=str | Login)
+    Login, BeforeValidator(_expand_bare_url_to_mapping, json_schema_input_type=str | Login)
 ]
 """A ``precheck`` section, or just its URL."""
 
@@ -101,7 +101,7 @@ def precheck_of(login: Login, folder: Path) -> Precheck:
         port=parts.port or PORTS[engine],
         database=unquote(parts.path.strip("/")),
         tls=Tls(login.sslmode) if login.sslmode else default,
-        ca_file=in_folder(folder, login.ca_file),
+        ca_file=resolve_path_in_folder(folder, login.ca_file),
         every=login.interval,
     )
 
@@ -116,7 +116,7 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
             services=services,
             http=section.http or "",
             expect=section.expect or 200,
-            ca_file=in_folder(folder, section.ca_file),
+            ca_file=resolve_path_in_folder(folder, section.ca_file),
             command=tuple(section.exec or ()),
             interval=section.interval,
             timeout=section.timeout,
@@ -342,7 +342,7 @@ def source_section_of(secret: Secret, kinds: tuple[AnyKind, ...]) -> tuple[AnyKi
     raise LookupError("no kind")
 
 
-def _expand_grants(value: object) -> object:
+def _expand_allow_services_short_forms(value: object) -> object:
     """Expand the short forms: a list of services grants each of them every secret."""
     if isinstance(value, list):
         value = dict.fromkeys(value, "*") if all(isinstance(s, str) for s in value) else value
@@ -357,7 +357,8 @@ def _expand_grants(value: object) -> object:
 AllowServices = Annotated[
     dict[Text, list[Text]],
     BeforeValidator(
-        _expand_grants, json_schema_input_type=list[Text] | dict[Text, Text | list[Text]]
+        _expand_allow_services_short_forms,
+        json_schema_input_type=list[Text] | dict[Text, Text | list[Text]],
     ),
 ]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from bridge.config.editor_schema import keys_at
+from bridge.config.editor_schema import allowed_keys_below
 from bridge.config.yaml_file import YamlDocument
 from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
@@ -66,7 +66,7 @@ def _yaml_key_of_pydantic_location(data: Any, location: tuple[str | int, ...]) -
 def _message_for_pydantic_error(key: Key, error_type: str, detail: Any) -> str:
     context = detail.get("ctx") or {}
     if error_type == "extra_forbidden":
-        valid_keys = keys_at(key[:-1])
+        valid_keys = allowed_keys_below(key[:-1])
         if key[-1] in valid_keys:
             return "this key is for another `method`: leave it out"
         suggestion = closest_name(str(key[-1]), valid_keys)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from bridge.config.include import read_with_includes
-from bridge.config.load import Configuration, configuration_of, variables_of
+from bridge.config.load import Configuration, configuration_of, vault_variables_for_configuration
 from bridge.config.yaml_file import YamlDocument
 from bridge.sources.validation import as_mapping
 
@@ -33,7 +33,7 @@ def load_without_vault(file: str | None, environ: Mapping[str, str]) -> Configur
     """
     source = YamlDocument(file="the environment") if file is None else read_with_includes(file)
     given = as_mapping(source.data.get("vault"))
-    namespace = variables_of(source.data, environ).variable_for("namespace")
+    namespace = vault_variables_for_configuration(source.data, environ).variable_for("namespace")
     source.data["vault"] = _NO_VAULT | {
         key: given[key] for key in _KEYS_THAT_SELECT_SOURCES if key in given
     }

@@ -24,7 +24,7 @@ class YamlDocument:
 
     Attributes:
         file: The path as the user gave it.
-        data: Mappings, lists and scalars; whole numbers are ``WrittenInt``.
+        data: Mappings, lists and scalars; whole numbers are ``IntWithYamlText``.
         problems: Duplicate keys and keys that are not text.
         text: The file's text, from which line numbers are computed.
         lines: The line of each key and list item, counted from 1; empty until one is needed.

@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from bridge.keys.written import WrittenInt
+from bridge.keys.written import IntWithYamlText
 from bridge.runtime.text_files import MAX_FILE_BYTES, MIB
 
 Key = tuple[str | int, ...]
@@ -123,7 +123,7 @@ class Parser:
         except (ValueError, LookupError, AttributeError):
             message = "not YAML: an invalid date, number or boolean; put text in quotes"
             raise YamlRefused(self._line, message) from None
-        return WrittenInt(value, text) if type(value) is int else value
+        return IntWithYamlText(value, text) if type(value) is int else value
 
     def _parse_sequence(self, path: Key) -> list[Any]:
         events = enumerate(self._events_until(yaml.SequenceEndEvent))

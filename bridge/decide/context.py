@@ -8,7 +8,7 @@ from functools import cached_property
 
 from bridge.decide.hand_made import HandMadeSecret, find_hand_made_secrets
 from bridge.model.configuration.desired import Desired, Rollout
-from bridge.model.cycle.actions import Action, Chain, MintGeneration, action_key
+from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
@@ -56,7 +56,7 @@ class Context:
     @property
     def is_state_config_lost(self) -> bool:
         """Whether the state config is missing, although versions of this instance exist."""
-        return self.swarm.has_lost_state(self.instance)
+        return self.swarm.has_lost_state_config(self.instance)
 
     @cached_property
     def last_update_by_service(self) -> Mapping[str, float]:
@@ -114,7 +114,7 @@ class Context:
 
 def backoff_of(action: Action, context: Context) -> Backoff | None:
     """Return the backoff that delays an action after an earlier failure; None if none does."""
-    backoff = context.memory.backoffs.get(action_key(action))
+    backoff = context.memory.backoffs.get(backoff_key_of(action))
     if backoff is None or backoff.until <= context.now:
         return None
     if isinstance(action, MintGeneration) and action.issuer != backoff.issuer:

@@ -22,9 +22,9 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.hand_made import hand_made_names_in, write_hand_made_names
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView, hand_made_in_use
+from bridge.model.swarm.view import SwarmView, hand_made_secrets_in_use
 from bridge.model.versions.labels import HAND_MADE
-from bridge.model.versions.names import is_hand_made, name_of_file
+from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
 from bridge.model.versions.source import Source
 
 
@@ -56,7 +56,7 @@ def find_hand_made_secrets(
     The configured ``secrets`` are searched first, and then the secrets that have left the
     configuration. ``unmapped`` has the versions of the latter, by secret name.
     """
-    in_use = hand_made_in_use(secrets, swarm)
+    in_use = hand_made_secrets_in_use(secrets, swarm)
     for entry in secrets:
         under_alias = swarm.hand_made_secrets_with_alias_name(entry) if entry.aliases else ()
         if not under_alias and entry.name not in in_use:
@@ -83,12 +83,15 @@ def _hand_made_secrets_of_removed_entry(
 ) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
-        names.update(_default_docker_names(version), hand_made_names_in(version))
+        names.update(_names_of_secret_and_its_files(version), hand_made_names_in(version))
     return swarm.hand_made_secrets_named(sorted(names))
 
 
-def _default_docker_names(version: SecretVersion) -> list[str]:
-    return [version.secret, *(name_of_file(version.secret, file) for file in version.files)]
+def _names_of_secret_and_its_files(version: SecretVersion) -> list[str]:
+    return [
+        version.secret,
+        *(docker_base_name_of_file(version.secret, file) for file in version.files),
+    ]
 
 
 def record_hand_made_names(
@@ -103,11 +106,13 @@ def record_hand_made_names(
     if not (versions and hand_made):
         return
     newest = versions[0]
-    usual = _default_docker_names(newest)
+    usual = _names_of_secret_and_its_files(newest)
     names = set()
     for each in hand_made:
         docker_name = each.docker_secret.name
-        if each.secret == newest.secret and not any(is_hand_made(n, docker_name) for n in usual):
+        if each.secret == newest.secret and not any(
+            is_named_like_hand_made_version(n, docker_name) for n in usual
+        ):
             names.add(docker_name)
     if not names.issubset(hand_made_names_in(newest)):
         why = f"it records that the hand-made {', '.join(sorted(names))} may have a former value"

@@ -189,10 +189,10 @@ class Auditor:
         if self._settings is None:
             return
         if self._head is None:
-            self._resume_chain(world.swarm)
+            self._resume_hash_chain(world.swarm)
         self._flush()
-        for body in self._request_and_drift_records(former, world):
-            self._record(body)
+        for body in self._records_of_requests_and_changes_by_others(former, world):
+            self._append_to_hash_chain(body)
         if self._is_tail_lost:
             # even if idle: the head that this cycle stores would hide the loss
             self._record_leadership()
@@ -203,17 +203,17 @@ class Auditor:
             return
         self._drift.note_own_rollout(outcome)
         for body in records_of_outcome(outcome, self._author, self._world, self._clock()):
-            self._record(body)
+            self._append_to_hash_chain(body)
 
     tell = record_outcome  # released name
 
     def finish_cycle(self) -> None:
         """Finish a cycle: sign the chain if that is due, and write a changed head to the swarm."""
         if self._settings is None:
-            self._lift_unwritable_evidence_hold()
+            self._clear_evidence_errors_in_swarm()
         if self._head is None or self._world is None:
             return
-        self._sign()
+        self._sign_hash_chain_if_due()
         head = replace(
             self._head, trouble=self._unwritten.trouble, holds=bool(self.blocking_reason)
         )
@@ -232,7 +232,7 @@ class Auditor:
 
     end = finish_cycle  # released name
 
-    def _lift_unwritable_evidence_hold(self) -> None:
+    def _clear_evidence_errors_in_swarm(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
         head = self._world.swarm.audit if self._world else None
         if head is not None and (head.trouble or head.lost):
@@ -243,7 +243,7 @@ class Auditor:
 
     # --- the chain -------------------------------------------------------------------------------
 
-    def _request_and_drift_records(
+    def _records_of_requests_and_changes_by_others(
         self, former: World | None, world: World
     ) -> Iterator[RecordBody]:
         since = self._head.at if self._head else ""
@@ -256,16 +256,16 @@ class Auditor:
         for version, message in leases_failing_revocation(plan, world, self._clock()):
             if version.id not in self._stuck_ids:
                 self._stuck_ids.add(version.id)
-                self._record(
+                self._append_to_hash_chain(
                     failed_revocation_record(self._author, version, message, self._clock())
                 )
 
-    def _resume_chain(self, swarm: SwarmView) -> None:
+    def _resume_hash_chain(self, swarm: SwarmView) -> None:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""
         self._written = swarm.audit
         swarm_head = swarm.audit or AuditHead()
         own_head = self._unwritten.head
-        self._is_tail_lost = swarm_head.lost or swarm.has_lost_state(self._author.instance)
+        self._is_tail_lost = swarm_head.lost or swarm.has_lost_state_config(self._author.instance)
         # If the swarm's head is one of ours, no other bridge has recorded anything since, and our
         # records after it still count. Otherwise the swarm's head wins, unless it is lost.
         keeps_own = self._is_tail_lost or swarm_head.hash in self._unwritten.offered
@@ -275,12 +275,16 @@ class Auditor:
         self._head = replace(own_head, trouble="", holds=False, lost=False)
         if self._file:
             tail = self._file.tail()
-            self._is_tail_lost |= _is_swarm_head_outdated(swarm_head, tail, self._author.instance)
+            self._is_tail_lost |= _is_chain_head_in_swarm_outdated(
+                swarm_head, tail, self._author.instance
+            )
             if tail or not self._file.has_unreadable_rotation:
-                self._reconcile_head_with_file(tail, self._head, waited=bool(swarm_head.trouble))
+                self._reconcile_chain_head_with_file(
+                    tail, self._head, waited=bool(swarm_head.trouble)
+                )
         self._unwritten.head = self._head
 
-    def _reconcile_head_with_file(
+    def _reconcile_chain_head_with_file(
         self, tail: Sequence[Record], head: AuditHead, *, waited: bool
     ) -> None:
         """Continue from the file's last record if that is ahead of a head; report a gap.
@@ -305,7 +309,7 @@ class Auditor:
         if intact and self._is_tail_lost and time_of(last) >= parse_seconds(head.at):
             # the latest record that it has
             self._head = chain_head_after(last, replace(head, signed=0))
-        elif intact and seq > head.seq and not _ends_on_abandoned_branch(tail, head):
+        elif intact and seq > head.seq and not _file_ends_on_abandoned_chain_branch(tail, head):
             # the bridge was killed before writing the head
             self._head = chain_head_after(last, head)
         elif seq < head.seq and ours:
@@ -329,9 +333,9 @@ class Auditor:
         if not self._introduced:
             self._introduced = True
             loss = {STATE_LOST: True, "message": _TAIL_IS_LOST} if self._is_tail_lost else {}
-            self._record(self._author.body(self._clock(), str(Event.LEADS), **loss))
+            self._append_to_hash_chain(self._author.body(self._clock(), str(Event.LEADS), **loss))
 
-    def _record(self, body: RecordBody) -> None:
+    def _append_to_hash_chain(self, body: RecordBody) -> None:
         self._record_leadership()
         assert self._head  # noqa: S101 - it is known before anything is recorded
         record = next_record(body, self._head)
@@ -369,7 +373,7 @@ class Auditor:
 
     # --- signatures ------------------------------------------------------------------------------
 
-    def _sign(self) -> None:
+    def _sign_hash_chain_if_due(self) -> None:
         """Have Vault sign the chain if enough records, or enough time, have passed."""
         transit = self._settings.transit if self._settings else None
         signer = self._signer
@@ -402,11 +406,13 @@ class Auditor:
         self._signing_failed = ""
         key = f"{transit.mount}/{transit.key}"
         body = self._author.body(self._clock(), SIGNATURE_ACT, key=key, signature=signature)
-        self._record(body)
+        self._append_to_hash_chain(body)
         self._unsigned_since = None
 
 
-def _is_swarm_head_outdated(head: AuditHead, tail: Sequence[Record], instance: str) -> bool:
+def _is_chain_head_in_swarm_outdated(
+    head: AuditHead, tail: Sequence[Record], instance: str
+) -> bool:
     """Return whether a file shows that the swarm once had a later head, as before a restore.
 
     Args:
@@ -429,7 +435,7 @@ def _is_swarm_head_outdated(head: AuditHead, tail: Sequence[Record], instance: s
     return spans_several_cycles(reversed(later))
 
 
-def _ends_on_abandoned_branch(tail: Sequence[Record], head: AuditHead) -> bool:
+def _file_ends_on_abandoned_chain_branch(tail: Sequence[Record], head: AuditHead) -> bool:
     """Return whether a file ends on a dead branch, from which no other bridge continued.
 
     The bridge that wrote them was killed before it wrote their head, and another one has led since.

@@ -222,9 +222,9 @@ def verify(
     chain, branches = split_chain_and_branches(located, head, findings.is_intact, partial=partial)
     before: Record | None = None
     for location, record in chain:
-        _check_link_to_previous(location, record, before, findings, partial=partial)
+        _check_hash_and_link_to_previous_record(location, record, before, findings, partial=partial)
         before = record
-    _check_branches(branches, check, key, findings)
+    _check_records_outside_main_chain(branches, check, key, findings)
     losses, killed = find_possibly_incomplete_periods(chain, branches, head)
     for location, record in killed:
         findings.notes.append(
@@ -256,7 +256,7 @@ def _sorted_records(
         record = line.record
         if record is None:
             continue
-        if not _is_number(record.get("seq")):
+        if not _is_integer(record.get("seq")):
             findings.add_fault(line.place, "a record was changed: it has no number")
             continue
         record_hash = str(record.get("hash"))
@@ -292,7 +292,7 @@ def _report_unreadable_lines(
             findings.notes.append(f"{line.place}: no record, and left out")
 
 
-def _is_number(value: object) -> bool:
+def _is_integer(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
@@ -307,7 +307,7 @@ def is_intact(record: Record) -> bool:
 _CHANGED = "record {} was changed: its hash is not that of its content"
 
 
-def _check_branches(
+def _check_records_outside_main_chain(
     branches: Sequence[LocatedRecord],
     check: SignatureCheck | None,
     key: str | None,
@@ -324,7 +324,7 @@ def _check_branches(
         _check_signatures(branches, check, key, findings)
 
 
-def _check_link_to_previous(
+def _check_hash_and_link_to_previous_record(
     location: str,
     record: Record,
     before: Record | None,

@@ -90,34 +90,34 @@ class DriftRecorder:
             since: Without a previous view, the time of the last record, RFC 3339; empty if there is
                 no record.
         """
-        yield from self._convergence_records(view)
+        yield from self._records_of_newly_converged_services(view)
         last = parse_seconds_or_none(since)
         if former:
             for move in _version_changes_between(
                 former, view, self._author.instance, self._own_rolls
             ):
-                if not self._is_own_unacknowledged_update(move):
+                if not self._is_own_update_whose_reply_was_lost(move):
                     yield self._drift_record(move, view, former.as_of, away=False)
         elif last is not None:
             for move in _version_changes_while_leaderless(view, self._author.instance, last):
-                if self._is_own_unacknowledged_update(move):
+                if self._is_own_update_whose_reply_was_lost(move):
                     continue
                 if (move.service.update_started or move.service.written) > last:
                     yield self._drift_record(move, view, last, away=True)
                 elif move.to:  # it began before that record, and converged later
                     self._moving[move.service.id, move.secret] = move.to.id
-        self._forget_settled_updates(view)
+        self._forget_applied_or_obsolete_updates(view)
 
     look = changes_by_others  # released name
 
-    def _is_own_unacknowledged_update(self, move: _ServiceVersionChange) -> bool:
+    def _is_own_update_whose_reply_was_lost(self, move: _ServiceVersionChange) -> bool:
         """Return whether a move is a bridge's update whose answer was lost."""
         if move.to is None or not move.to.is_rolling_to(move.service.id):
             return False
         # The record is open too if a deploy of that version has overtaken the update.
         return self._may_have_sent.get((move.service.id, move.to.id), True)
 
-    def _forget_settled_updates(self, view: SwarmView) -> None:
+    def _forget_applied_or_obsolete_updates(self, view: SwarmView) -> None:
         for service_id, version_id in tuple(self._may_have_sent):
             service = view.service_by_id.get(service_id)
             is_removed = version_id not in view.version_by_id
@@ -131,8 +131,8 @@ class DriftRecorder:
         versions = view.versions_of(self._author.instance, move.secret)
         in_use = (m for m in versions if m.id in view.services_by_secret or m == left)
         newest = next(in_use, to or left)
-        unused = _is_unused(versions, view)
-        if to and _runs_other_version(service, to, view):
+        unused = _unused_field_for_record(versions, view)
+        if to and _has_task_with_other_version(service, to, view):
             self._moving[service.id, move.secret] = to.id
         return self._author.body(
             self._clock(),
@@ -158,13 +158,13 @@ class DriftRecorder:
         started = move.service.update_started
         return timestamp(started) if move.to and unseen_since < started < self._clock() else None
 
-    def _convergence_records(self, view: SwarmView) -> Iterator[RecordBody]:
+    def _records_of_newly_converged_services(self, view: SwarmView) -> Iterator[RecordBody]:
         """Yield a record for each service that others moved and that has now converged."""
         for (service_id, secret), to_id in tuple(self._moving.items()):
             service, to = view.service_by_id.get(service_id), view.version_by_id.get(to_id)
             if service is None or to is None or to_id not in service.secret_ids:
                 del self._moving[service_id, secret]  # moved again, which gets its own record
-            elif not _runs_other_version(service, to, view):
+            elif not _has_task_with_other_version(service, to, view):
                 del self._moving[service_id, secret]
                 versions = view.versions_of(self._author.instance, secret)
                 yield self._author.body(
@@ -258,7 +258,7 @@ def _versions_in_service_spec(
     }
 
 
-def _runs_other_version(service: Service, to: SecretVersion, view: SwarmView) -> bool:
+def _has_task_with_other_version(service: Service, to: SecretVersion, view: SwarmView) -> bool:
     """Return whether a live task of a service has another version of the secret."""
     others = {m.id for m in view.versions_of(to.instance, to.secret) if m.id != to.id}
     tasks = view.tasks_by_service.get(service.id, ())
@@ -268,7 +268,7 @@ def _runs_other_version(service: Service, to: SecretVersion, view: SwarmView) ->
     )
 
 
-def _is_unused(versions: Iterable[SecretVersion], view: SwarmView) -> bool | None:
+def _unused_field_for_record(versions: Iterable[SecretVersion], view: SwarmView) -> bool | None:
     """Return True if no service has any of a secret's versions; else None, which a record omits."""
     unsure = view.may_miss_references
     return not (unsure or any(m.id in view.services_by_secret for m in versions)) or None

@@ -95,7 +95,7 @@ def _is_new_leader_record(record: Record) -> bool:
     return record.get("act") == Event.LEADS
 
 
-def _reports_lost_state(record: Record) -> bool:
+def _new_leader_reports_lost_chain_end(record: Record) -> bool:
     return _is_new_leader_record(record) and bool(record.get(STATE_LOST))
 
 
@@ -109,7 +109,9 @@ def _previous_hash_and_number(record: Record) -> tuple[str, int]:
 
 def _may_contain_fork(located: Sequence[LocatedRecord]) -> bool:
     repeats_a_number = len({record["seq"] for _, record in located}) < len(located)
-    return repeats_a_number or any(_reports_lost_state(record) for _, record in located)
+    return repeats_a_number or any(
+        _new_leader_reports_lost_chain_end(record) for _, record in located
+    )
 
 
 def in_written_order(located: Sequence[LocatedRecord]) -> tuple[Record, ...]:
@@ -252,7 +254,7 @@ def _new_leader_record_after_state_loss(
         if time_of(record) < began:
             continue
         if _is_new_leader_record(record):
-            is_loss = _reports_lost_state(record) or spans_several_cycles(
+            is_loss = _new_leader_reports_lost_chain_end(record) or spans_several_cycles(
                 other for _, other in branch
             )
             # A leader whose lease was removed goes on for seconds, but not for a whole rollout.
@@ -266,7 +268,11 @@ def _state_loss_record_at_chain_start(
 ) -> Record | None:
     """Return the chain's first record, if it reports a loss and the branch began before it."""
     _, first = chain[0]
-    return first if _reports_lost_state(first) and time_of(branch[0][1]) < time_of(first) else None
+    return (
+        first
+        if _new_leader_reports_lost_chain_end(first) and time_of(branch[0][1]) < time_of(first)
+        else None
+    )
 
 
 def find_possibly_incomplete_periods(
@@ -278,7 +284,7 @@ def find_possibly_incomplete_periods(
     """
     by_key = {_hash_and_number(record): record for _, record in (*chain, *branch_records)}
     left_by: dict[tuple[str, int], list[Record]] = {
-        key: [] for key, record in by_key.items() if _reports_lost_state(record)
+        key: [] for key, record in by_key.items() if _new_leader_reports_lost_chain_end(record)
     }
     killed: list[LocatedRecord] = []
     for branch in _group_into_branches(branch_records):
@@ -287,21 +293,23 @@ def find_possibly_incomplete_periods(
             branch, chain
         ) or _state_loss_record_at_chain_start(branch, chain)
         # A bridge need not notice an old head, and releases up to 0.7.0 recorded no loss.
-        if successor and (_reports_lost_state(successor) or spans_several_cycles(records)):
+        if successor and (
+            _new_leader_reports_lost_chain_end(successor) or spans_several_cycles(records)
+        ):
             left_by.setdefault(_hash_and_number(successor), []).extend(records)
         else:
             killed += branch
     losses = [
-        _period_around_state_loss(
+        _possibly_incomplete_period_around_state_loss(
             by_key[key], by_key.get(_previous_hash_and_number(by_key[key])), left
         )
         for key, left in left_by.items()
     ]
-    losses += _period_after_swarm_restore(chain, head)
+    losses += _possibly_incomplete_period_after_restore(chain, head)
     return sorted(losses, key=lambda loss: loss.end_at), killed
 
 
-def _period_after_swarm_restore(
+def _possibly_incomplete_period_after_restore(
     chain: Sequence[LocatedRecord], head: AuditHead | None
 ) -> Iterator[PossiblyIncompletePeriod]:
     """Yield a loss if the swarm's head is old, and no bridge has written since."""
@@ -314,7 +322,7 @@ def _period_after_swarm_restore(
         yield PossiblyIncompletePeriod(parse_seconds(head.at), inf, message)
 
 
-def _period_around_state_loss(
+def _possibly_incomplete_period_around_state_loss(
     successor: Record, before: Record | None, left: Sequence[Record]
 ) -> PossiblyIncompletePeriod:
     """Describe a loss by the ``leads`` after it, the record that this follows, and the branch."""

@@ -18,7 +18,7 @@ from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.source import HAND_MADE_VERSION
-from bridge.model.versions.version_name import VersionName, name_version
+from bridge.model.versions.version_name import VersionName, display_name_of_version
 
 _FAILURE_EVENTS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
@@ -83,7 +83,7 @@ class RecordedRotation:
         """The name of its version for people, or that of each hand-made value."""
         # Records do not say whether a secret has several files, but such a one is never adopted.
         names = [
-            name_version(
+            display_name_of_version(
                 self.secret,
                 self.version,
                 docker_name,
@@ -114,7 +114,7 @@ class RecordedRotation:
         elif act in _FAILURE_EVENTS:
             self._add_failure(record, service, at)
         else:
-            self._add_progress(record, service, at)
+            self._add_rollout_progress(record, service, at)
 
     take = add_record  # released name
 
@@ -205,7 +205,7 @@ class RecordedRotation:
         elif self.aside is None:
             self.aside = at
 
-    def _add_progress(self, record: Record, service: str, at: float) -> None:
+    def _add_rollout_progress(self, record: Record, service: str, at: float) -> None:
         act, former = record.get("act"), record.get("former")
         if act == Event.WISH_DONE:  # an operator lets services have it again
             self.aside = None
@@ -253,7 +253,7 @@ class SecretHistory:
             number: Index of the next rotation. Returns None if the records do not show both.
         """
         rotation = self.rotations[number]
-        former = self._last_rotation(min(rotation.formers, default=0), number)
+        former = self._last_rotation_of_version(min(rotation.formers, default=0), number)
         if former is None or former.content_created_at is None or rotation.good is None:
             return None
         return rotation.good - former.content_created_at
@@ -261,7 +261,7 @@ class SecretHistory:
     age_before = age_of_replaced_content  # released name
 
     @property
-    def oldest(self) -> RecordedRotation:
+    def rotation_with_oldest_content_in_use(self) -> RecordedRotation:
         """The version with the oldest content in use at the end; else the newest one."""
         if not self.in_use:
             candidates = (
@@ -271,18 +271,20 @@ class SecretHistory:
         used: list[RecordedRotation] = []
         for version in sorted(self.in_use):
             unrecorded = RecordedRotation(name="", secret=self.secret, version=version)
-            used.append(self._last_rotation(version, len(self.rotations)) or unrecorded)
+            used.append(self._last_rotation_of_version(version, len(self.rotations)) or unrecorded)
         # An unknown age may be any, so it comes first.
         return min(used, key=lambda rotation: rotation.content_created_at or 0.0)
 
+    oldest = rotation_with_oldest_content_in_use  # released name
+
     def names_of(self, version: int, before: int) -> list[VersionName]:
         """Return the names that a number may stand for, among the rotations before an index."""
-        rotation = self._last_rotation(version, before)
+        rotation = self._last_rotation_of_version(version, before)
         # A version from before the records first appears in them when a service returns to it.
-        rotation = rotation or self._last_rotation(version, len(self.rotations))
+        rotation = rotation or self._last_rotation_of_version(version, len(self.rotations))
         return rotation.version_names if rotation else [VersionName(version)]
 
-    def _last_rotation(self, version: int, before: int) -> RecordedRotation | None:
+    def _last_rotation_of_version(self, version: int, before: int) -> RecordedRotation | None:
         """Return a version's last rotation before an index; a recreated path repeats numbers."""
         positions = self._rotation_indexes_by_version.get(version, ())
         count = bisect_left(positions, before)
@@ -333,21 +335,24 @@ class SecretHistory:
 def histories_of(records: Iterable[Record]) -> tuple[SecretHistory, ...]:
     """Return the rotations in these records, by secret; an empty name is for all secrets."""
     by_secret = group_by_key(
-        (record["secret"], record) for record in records if _is_usable_record(record)
+        (record["secret"], record)
+        for record in records
+        if _is_well_formed_record_of_a_secret(record)
     )
     return tuple(
-        _history(secret, secret_records) for secret, secret_records in sorted(by_secret.items())
+        _secret_history_from_records(secret, secret_records)
+        for secret, secret_records in sorted(by_secret.items())
     )
 
 
-def _is_usable_record(record: Record) -> bool:
+def _is_well_formed_record_of_a_secret(record: Record) -> bool:
     """Return whether a record is about a secret. A changed one may have fields of any type."""
     keys = ("act", "outcome", "service", "version")
     plain = not any(isinstance(record.get(key), list | dict) for key in keys)
     return plain and isinstance(record.get("secret"), str) and record_time(record) is not None
 
 
-def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
+def _secret_history_from_records(secret: str, records: Sequence[Record]) -> SecretHistory:
     rotations: dict[str, RecordedRotation] = {}
     commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []
@@ -380,14 +385,14 @@ def _history(secret: str, records: Sequence[Record]) -> SecretHistory:
     validities = ValidityByVersion(records)
     windows = overlaps_from_records(records, validities)
     _mark_first_versions(tuple(rotations.values()), records)
-    _attach_unrevoked_credentials(rotations, windows, validities)
+    _add_revocation_problems_to_rotations(rotations, windows, validities)
     return SecretHistory(
         secret=secret,
         rotations=tuple(rotations.values()),
         windows=windows,
-        unrevoked=tuple(filter(_is_unrevoked, validities)),
-        unused=_unused_since(records),
-        forgotten=_forgotten_since(records),
+        unrevoked=tuple(filter(_had_revocation_problem, validities)),
+        unused=_time_when_secret_became_unused(records),
+        forgotten=_time_of_forget_command(records),
         commands=tuple(commands.values()),
         arrivals=tuple(arrivals),
         moves=tuple(moves),
@@ -441,7 +446,7 @@ def _has_version_older_than_records(rotations: Sequence[RecordedRotation]) -> bo
     return False
 
 
-def _attach_unrevoked_credentials(
+def _add_revocation_problems_to_rotations(
     rotations: Mapping[str, RecordedRotation],
     windows: Iterable[Overlap],
     validities: ValidityByVersion,
@@ -455,10 +460,10 @@ def _attach_unrevoked_credentials(
         formers = (
             validities.validity_at(number, rotation.start or 0.0) for number in sorted(replaced)
         )
-        rotation.unrevoked = list(filter(_is_unrevoked, formers))
+        rotation.unrevoked = list(filter(_had_revocation_problem, formers))
 
 
-def _is_unrevoked(validity: VersionValidity) -> bool:
+def _had_revocation_problem(validity: VersionValidity) -> bool:
     return bool(validity.failures) or validity.may_work_despite_revocation
 
 
@@ -469,7 +474,7 @@ def _is_forget_command_record(record: Record) -> bool:
     )
 
 
-def _unused_since(records: Iterable[Record]) -> float | None:
+def _time_when_secret_became_unused(records: Iterable[Record]) -> float | None:
     """Return since when no service has a secret, as the bridge saw it; None if one may have it."""
     since: float | None = None
     for record in records:
@@ -480,7 +485,7 @@ def _unused_since(records: Iterable[Record]) -> float | None:
     return since
 
 
-def _forgotten_since(records: Iterable[Record]) -> float | None:
+def _time_of_forget_command(records: Iterable[Record]) -> float | None:
     """Return since when the bridge keeps no version of a secret; None if it may have some."""
     since: float | None = None
     for record in records:

@@ -35,8 +35,8 @@ def overlaps_from_records(
     done = [
         (at, record) for record in _records_that_took_effect(records) if (at := record_time(record))
     ]
-    steps = list(_live_versions_over_time(done, validities))
-    returns = _times_entering_use(steps)
+    steps = list(_valid_versions_in_use_over_time(done, validities))
+    returns = _times_when_versions_came_into_use(steps)
     return tuple(
         _extend_overlap_until_invalid(window, validities, returns) for window in overlaps(steps)
     )
@@ -69,13 +69,13 @@ def _versions_in_use_per_record(
     done: Sequence[tuple[float, Record]],
 ) -> Iterator[tuple[float, Record, frozenset[int]]]:
     """Yield each record with its time, and with the versions that services have after it."""
-    first = _initial_versions(record for _, record in done)
+    first = _versions_before_first_rollout(record for _, record in done)
     held: dict[str, set[int]] = {}
     moved_to: dict[str, int] = {}
     for at, record in done:
         if record.get("act") in _MOVES:
             held |= first.pop(str(record.get("rotation")), {})
-        _apply_record(held, record)
+        _update_service_versions_from_record(held, record)
         _track_external_version_changes(moved_to, record)
         yield at, record, frozenset(moved_to.values()).union(*held.values())
 
@@ -87,7 +87,7 @@ def _track_external_version_changes(moved_to: dict[str, int], record: Record) ->
         moved_to.pop(service, None)
     if not isinstance(version, int):
         return
-    if act == Event.MOVED_BY_OTHERS and _task_versions(record) - {version}:
+    if act == Event.MOVED_BY_OTHERS and _task_versions_in_record(record) - {version}:
         moved_to[service] = version
     elif act == Event.CONVERGED and moved_to.get(service) == version:
         del moved_to[service]
@@ -96,7 +96,7 @@ def _track_external_version_changes(moved_to: dict[str, int], record: Record) ->
             del moved_to[name]
 
 
-def _live_versions_over_time(
+def _valid_versions_in_use_over_time(
     done: Sequence[tuple[float, Record]], validities: ValidityByVersion
 ) -> Iterator[LiveVersions]:
     before = frozenset[int]()
@@ -115,7 +115,7 @@ def _live_versions_over_time(
         yield LiveVersions(at, used - invalid, rotation, rolled_out, began)
 
 
-def _initial_versions(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:
+def _versions_before_first_rollout(records: Iterable[Record]) -> dict[str, dict[str, set[int]]]:
     """Return the versions that each service had before its first rollout, by rotation."""
     by_rotation: dict[str, dict[str, set[int]]] = {}
     known_services = set[object]()
@@ -130,13 +130,15 @@ def _initial_versions(records: Iterable[Record]) -> dict[str, dict[str, set[int]
     return by_rotation
 
 
-def _apply_record(held: dict[str, set[int]], record: Record) -> None:
+def _update_service_versions_from_record(held: dict[str, set[int]], record: Record) -> None:
     """Update the versions that each service has, according to one record."""
     act, service, version = record.get("act"), str(record.get("service")), record.get("version")
     if act == Event.MOVED_BY_OTHERS:
         # Others moved the service, or Swarm rolled it back: it has that version and those that its
         # tasks still had. A removed service has none.
-        held[service] = _task_versions(record) | ({version} if isinstance(version, int) else set())
+        held[service] = _task_versions_in_record(record) | (
+            {version} if isinstance(version, int) else set()
+        )
         if not held[service]:
             del held[service]
     if not isinstance(version, int):
@@ -146,22 +148,22 @@ def _apply_record(held: dict[str, set[int]], record: Record) -> None:
         held[service] = held.get(service, set()) | {version}
     elif act == Event.CONVERGED and service in held:
         # A rollout that a deploy has cut short is closed while tasks still have other versions.
-        held[service] = {version} | _task_versions(record, service)
+        held[service] = {version} | _task_versions_in_record(record, service)
     elif act == Event.GOOD:
         # Every service has proved a good version, but a deploy may have sent it back to the alias.
-        held.update({name: {version} | _task_versions(record, name) for name in held})
+        held.update({name: {version} | _task_versions_in_record(record, name) for name in held})
     elif act in _OUT_OF_USE:
         held.update({name: has - {version} for name, has in held.items()})
 
 
-def _task_versions(record: Record, service: str | None = None) -> set[int]:
+def _task_versions_in_record(record: Record, service: str | None = None) -> set[int]:
     """Return the versions in a record's task rows, or in those of one service."""
     rows = (row for row in task_counts_in(record) if service in (None, row.get("service")))
     versions = (row.get("version") for row in rows)
     return {version for version in versions if isinstance(version, int)}
 
 
-def _times_entering_use(steps: Iterable[LiveVersions]) -> dict[int, list[float]]:
+def _times_when_versions_came_into_use(steps: Iterable[LiveVersions]) -> dict[int, list[float]]:
     """Return the times at which each version came into use."""
     times: dict[int, list[float]] = {}
     before = frozenset[int]()

@@ -44,7 +44,7 @@ def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str],
             return "it is no signature of Vault"
         if any(_is_valid_signature(key, raw, text.encode()) for key in keys):
             return ""
-        _require_key_version(signature, versions, name)
+        _raise_if_key_version_is_missing(signature, versions, name)
         return "it is not one of this key for this chain"
 
     return check
@@ -58,7 +58,7 @@ def _key_versions(content: bytes) -> list[int]:
         return []
 
 
-def _require_key_version(signature: str, versions: list[int], name: str) -> None:
+def _raise_if_key_version_is_missing(signature: str, versions: list[int], name: str) -> None:
     """Raise ``UnverifiableSignature`` if the file lacks the key version that a signature names."""
     match = re.match(r"\w+:v([1-9]\d{0,8}):", signature)
     if match is None or not versions or int(match[1]) in versions:

@@ -34,7 +34,7 @@ def lines_of(name: str, text: Iterable[str]) -> Iterator[EvidenceLine]:
     understood = in_log = False
     reported = set[UnreadableLine]()
     for number, entry in _numbered_lines_or_json_objects(text):
-        parsed = _parse_entry(entry, decoder)
+        parsed = _parse_record_or_log_line(entry, decoder)
         if isinstance(parsed, dict):
             understood, in_log = True, "event" in parsed
             if (record := _extract_record(parsed)) is not None:
@@ -65,7 +65,9 @@ def _numbered_lines_or_json_objects(text: Iterable[str]) -> Iterator[tuple[int, 
             yield number, "\n".join(parts).removesuffix(",")
 
 
-def _parse_entry(entry: str, decoder: json.JSONDecoder) -> dict[str, Any] | UnreadableLine:
+def _parse_record_or_log_line(
+    entry: str, decoder: json.JSONDecoder
+) -> dict[str, Any] | UnreadableLine:
     """Return the record or log line in an entry, or else the kind of unread line."""
     start = max(entry.find("{"), 0)
     try:

@@ -76,7 +76,7 @@ class RecordAuthor:
         return head | {key: value for key, value in more.items() if value not in ("", None, [])}
 
 
-def is_recorded(outcome: Outcome) -> bool:
+def is_outcome_recorded_as_evidence(outcome: Outcome) -> bool:
     """Return whether an outcome is recorded.
 
     Not recorded are changes that only the bridge reads, renewals, which happen every few minutes,
@@ -99,7 +99,7 @@ def records_of_outcome(
         world: The observation on which the action was decided.
         at: When the action finished, in seconds since the epoch.
     """
-    if not is_recorded(outcome):
+    if not is_outcome_recorded_as_evidence(outcome):
         return
     action, message = outcome.action, outcome.message
     done = outcome.result == Result.DONE
@@ -121,8 +121,10 @@ def records_of_outcome(
             docker_secret=subject.docker_secret,
             created=_vault_creation_time(action) if done else "",
             **_content_date_fields(outcome, world.swarm),
-            asked_by=_requester(action, subject, versions, world),
-            approved_by=_approved_by(subject, versions, world) if event == Event.ROLLING else None,
+            asked_by=_who_requested_action(action, subject, versions, world),
+            approved_by=_who_approved_version(subject, versions, world)
+            if event == Event.ROLLING
+            else None,
             tasks=task_counts_by_node(subject.service, versions, world.swarm)
             if _record_needs_task_counts(action)
             else None,
@@ -164,23 +166,23 @@ def _record_needs_task_counts(action: Action) -> bool:
     return revokes_used or event_of(action) in _ROLLS
 
 
-def _requester(
+def _who_requested_action(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object]:
     """Return who requested an action: an operator, a Vault version, a schedule, or the bridge."""
     operator = _requesting_operator(action, subject, versions, world.swarm)
     if operator is not None:
         return operator
-    rotate_on = _rotation_request_behind(action, subject, versions)
+    rotate_on = _rotation_request_causing_action(action, subject, versions)
     if rotate_on is not None:
-        return _rotate_on_requester(rotate_on)
+        return _requester_fields_for_rotation_request(rotate_on)
     if action.reason in (Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK):
         return {"kind": "others"}
     if action.reason in _BY_TIME:
         return {"kind": "schedule"}
-    identity = _version_identity(action, subject, versions)
+    identity = _identity_of_affected_version(action, subject, versions)
     if identity and not identity.source.leased and action.reason in _BY_VAULT:
-        return _vault_requester(identity, world)
+        return _requester_fields_for_vault_write(identity, world)
     return {"kind": "bridge"}
 
 
@@ -195,9 +197,9 @@ def _requesting_operator(
     if action.reason == Reason.GOING_BACK:
         # A service leaves a version that an operator set aside for all services.
         left = (m for m in versions if m.identity.version == subject.former)
-        return next(filter(None, map(_rollback_requester, left)), None)
+        return next(filter(None, map(_requester_of_bridge_rollback_command, left)), None)
     follows = event_of(action) in _ACTS_FOLLOWING_COMMAND and action.reason != Reason.DRIFTED
-    if follows and (command := _command_behind_version_change(subject, versions)):
+    if follows and (command := _operator_request_causing_version_change(subject, versions)):
         # A service moves to a version, or stays on it, because of a command. That no longer holds
         # once somebody else has moved the service away.
         return operator_requester(command)
@@ -211,10 +213,10 @@ def _requesting_operator(
         # An operator's `rotate` had the credential revoked at once.
         return operator_requester(revocation)
     # An operator may have rolled back one service without the bridge, which only records it.
-    return _manual_rollback_requester(action)
+    return _requester_of_docker_service_rollback(action)
 
 
-def _command_behind_version_change(
+def _operator_request_causing_version_change(
     subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> OperatorRequest | None:
     """Return the command by which services go to a version, or leave a newer one."""
@@ -235,7 +237,7 @@ def _revocation_request(
     return next((m.end_asked for m in versions if m.docker_name == subject.docker_secret), None)
 
 
-def _rotation_request_behind(
+def _rotation_request_causing_action(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> RotationRequest | None:
     """Return the version of ``lease.rotate_on`` that an action answers or results from, if any."""
@@ -246,7 +248,7 @@ def _rotation_request_behind(
     return next((m.requested for m in versions if m.docker_name == subject.docker_secret), None)
 
 
-def _rollback_requester(version: SecretVersion) -> Mapping[str, object] | None:
+def _requester_of_bridge_rollback_command(version: SecretVersion) -> Mapping[str, object] | None:
     rollback = VersionHistory(version).operator_rollback
     if rollback is None:
         return None
@@ -257,12 +259,12 @@ def _rollback_requester(version: SecretVersion) -> Mapping[str, object] | None:
     )
 
 
-def _manual_rollback_requester(action: Action) -> Mapping[str, object] | None:
+def _requester_of_docker_service_rollback(action: Action) -> Mapping[str, object] | None:
     at = action.rolled_back_at if isinstance(action, Annotate) else ""
     return _requester_fields("docker service rollback", "", "", at) if at else None
 
 
-def _approved_by(
+def _who_approved_version(
     subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object] | None:
     """Return who approved the version that a service is rolled to, if anybody did."""
@@ -273,7 +275,7 @@ def _approved_by(
     )
 
 
-def _version_identity(
+def _identity_of_affected_version(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
 ) -> Identity | None:
     if isinstance(action, CreateSecret):
@@ -284,7 +286,7 @@ def _version_identity(
     return next(identities, None)
 
 
-def _rotate_on_requester(rotate_on: RotationRequest) -> Mapping[str, object]:
+def _requester_fields_for_rotation_request(rotate_on: RotationRequest) -> Mapping[str, object]:
     fields: dict[str, object] = {
         "kind": "vault",
         "through": "lease.rotate_on",
@@ -295,7 +297,7 @@ def _rotate_on_requester(rotate_on: RotationRequest) -> Mapping[str, object]:
     return fields | ({"created_by": dict(rotate_on.by)} if rotate_on.by else {})
 
 
-def _vault_requester(identity: Identity, world: World) -> Mapping[str, object]:
+def _requester_fields_for_vault_write(identity: Identity, world: World) -> Mapping[str, object]:
     """Return the version in Vault that caused an act, with its author if Vault reports one."""
     document = world.vault.paths.get(identity.source)
     fields: dict[str, object] = {
@@ -390,7 +392,11 @@ def new_request_records(
     """
     before = None if former is None else _operator_commands(former)
     for key, by in _operator_commands(view).items():
-        new = _is_later(str(by.get("at", "")), since) if before is None else key not in before
+        new = (
+            _is_timestamp_after(str(by.get("at", "")), since)
+            if before is None
+            else key not in before
+        )
         if new:
             yield author.body(at, str(Event.ASKED), secret=key[0], asked_by=by)
     lifted = set() if former is None else former.pauses.keys() - view.pauses.keys()
@@ -425,7 +431,7 @@ def _operator_commands(view: SwarmView) -> dict[tuple[str, object], Mapping[str,
     return {(name, frozenset(by.items())): by for name, by in commands}
 
 
-def _is_later(at: str, since: str) -> bool:
+def _is_timestamp_after(at: str, since: str) -> bool:
     try:
         return bool(since) and parse_nanoseconds(at) > parse_nanoseconds(since)
     except ValueError:
@@ -433,6 +439,7 @@ def _is_later(at: str, since: str) -> bool:
 
 
 # Former names, which are released.
+is_recorded = is_outcome_recorded_as_evidence
 Author = RecordAuthor
 acts_of = records_of_outcome
 by_wish = operator_requester

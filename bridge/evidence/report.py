@@ -74,7 +74,7 @@ def describe_requester(
             by = asked_by.get("created_by")
             version = text(f"version {asked_by.get('version')} in Vault")
             if asked_by.get("through"):
-                version = _rotate_on_text(asked_by, text, code)
+                version = _rotation_request_text(asked_by, text, code)
             writer = writer_of(by) if isinstance(by, Mapping) else ""
             return f"{version}, written by {text(writer)}" if writer else version
         case "schedule":
@@ -87,7 +87,7 @@ def describe_requester(
             return ""
 
 
-def _rotate_on_text(
+def _rotation_request_text(
     asked_by: Mapping[str, object], text: Callable[[str], str], code: Callable[[str], str]
 ) -> str:
     """Describe the version of another path that requested a credential, with its time."""
@@ -162,7 +162,7 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
         yield f"The period is from {since} to {timestamp(report.end)}."
     histories = histories_of(record_filter.history_records(verdict.records))
     in_period = {str(record.get("rotation")) for record in shown}
-    yield from _summary(report, histories, in_period)
+    yield from _summary_section(report, histories, in_period)
     yield from _integrity_section(report)
     yield from _secret_sections(report, histories, in_period)
     yield ""
@@ -204,7 +204,7 @@ def _integrity_section(report: AuditReport) -> Iterator[str]:
     yield from (f"- {markdown(note)}" for note in (*report.checked, *verdict.notes))
 
 
-def _summary(
+def _summary_section(
     report: AuditReport, histories: Sequence[SecretHistory], in_period: set[str]
 ) -> Iterator[str]:
     """Yield the totals, and the secrets that need an auditor's attention."""
@@ -219,7 +219,7 @@ def _summary(
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
-    yield from _rotation_counts(versions, secrets)
+    yield from _rotation_count_lines(versions, secrets)
     unrevoked = {
         h.secret for h in histories if any(v.may_work_despite_revocation for v in h.unrevoked)
     }
@@ -231,7 +231,7 @@ def _summary(
     yield from _max_age_violations(report, with_rotations, secrets)
 
 
-def _rotation_counts(versions: Sequence[RecordedRotation], secrets: set[str]) -> Iterator[str]:
+def _rotation_count_lines(versions: Sequence[RecordedRotation], secrets: set[str]) -> Iterator[str]:
     rotations = [rotation for rotation in versions if rotation.is_rotation]
     outcomes = Counter(map(_rollout_result_text, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
@@ -262,7 +262,10 @@ def _max_age_violations(
     """Yield the secrets that exceeded ``max_age`` in the period, and those not judged."""
     late, judged = set[str](), set[str]()
     for history in histories:
-        limit, ages = report.limits.get(history.secret), list(_version_ages(history, report))
+        limit, ages = (
+            report.limits.get(history.secret),
+            list(_content_ages_to_check_against_max_age(history, report)),
+        )
         if limit and any(age is not None and age > limit for age in ages):
             late.add(history.secret)
         elif limit and None not in ages:
@@ -274,15 +277,17 @@ def _max_age_violations(
     )
 
 
-def _version_ages(history: SecretHistory, report: AuditReport) -> Iterator[float | None]:
+def _content_ages_to_check_against_max_age(
+    history: SecretHistory, report: AuditReport
+) -> Iterator[float | None]:
     """Yield the age of each version when it was replaced in the period, or at the period's end."""
     for number, rotation in enumerate(history.rotations):
         if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
             yield history.age_of_replaced_content(number)
     if history.unused is None and history.forgotten is None:
-        created = history.oldest.content_created_at
+        created = history.rotation_with_oldest_content_in_use.content_created_at
         yield None if created is None else report.end - created
-        if not history.in_use and not history.oldest.adopted:
+        if not history.in_use and not history.rotation_with_oldest_content_in_use.adopted:
             yield None  # services may have a version from before the records
 
 
@@ -432,7 +437,7 @@ def _age_at_period_end_text(history: SecretHistory, limit: float | None, end: fl
             f" Forgotten since {_timestamp_or_dash(history.forgotten)}: "
             "the bridge keeps no version of it."
         )
-    oldest = history.oldest
+    oldest = history.rotation_with_oldest_content_in_use
     which = "oldest version in use" if history.in_use else "newest version"
     names = history.names_of(oldest.version, len(history.rotations))
     text = f" At {_timestamp_or_dash(end)} the {which} is {_version_names_text(names, '')}"
@@ -488,10 +493,13 @@ def _failed_revocation_lines(history: SecretHistory, since: float | None) -> Ite
         name = markdown_code(validity.rotation)
         unconfirmed = (validity.revoked_at or 0.0, "its revocation is not confirmed")
         for at, message in validity.failures or [unconfirmed]:
-            yield f"{timestamp(at)} {name}: {markdown(message)} ({_invalidation_text(validity)})"
+            yield (
+                f"{timestamp(at)} {name}: {markdown(message)} "
+                f"({_credential_validity_text(validity)})"
+            )
 
 
-def _invalidation_text(validity: VersionValidity) -> str:
+def _credential_validity_text(validity: VersionValidity) -> str:
     if validity.invalid_at is None:
         return "not ended yet: it may still be valid"
     # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.

@@ -16,23 +16,29 @@ from bridge.guard import shown
 from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, OutdatedObject
-from bridge.guard.requests import COUNTS, count_in, field, labels_in, references_in
+from bridge.guard.requests import (
+    COUNTS,
+    secret_references_in,
+    task_count_in,
+    typed_body_field,
+    validated_bridge_labels_in,
+)
 from bridge.guard.rules import (
     GuardRules,
-    check_saved_labels,
-    inherited_labels,
-    new_baselines,
-    new_saved_labels,
+    changed_saved_alias_labels,
+    check_saved_alias_labels,
+    labels_inherited_from_former_alias,
+    rollout_records_with_new_baseline,
 )
 from bridge.guard.shown import Json, bridge_labels, filter_fields
 from bridge.guard.writes import (
     AllowedWrite,
-    Verb,
-    as_lease_write,
-    changed_labels,
-    changed_references,
+    WriteVerb,
+    annotate_leader_lease_write,
+    describe_changed_labels,
+    describe_changed_references,
 )
-from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.stored.alias import labels_of_other_tools
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
@@ -128,7 +134,7 @@ class _DockerApiRequest:
 
     def configs(self) -> Any:
         (name,) = json.loads(self.query["filters"])["name"]
-        self.rules.check_config(name)
+        self.rules.check_docker_config_name(name)
         listed = self._get("/configs", **self.query)  # the filter takes a name's beginning too
         return filter_fields([raw for raw in listed if raw["Spec"]["Name"] == name], shown.CONFIG)
 
@@ -140,15 +146,23 @@ class _DockerApiRequest:
     # --- Docker secrets and configs --------------------------------------------------------------
 
     def create_secret(self) -> Any:
-        if field(self.body, dict, "Driver"):
+        if typed_body_field(self.body, dict, "Driver"):
             raise GuardRefusal(GuardRule.DRIVER, "a Docker secret may have no `Driver`")
-        name = field(self.body, str, "Name")
-        driver = field(self.body, str, "Templating", "Name")
-        siblings = self._docker_secrets_of_entry(field(self.body, str, "Labels", SECRET))
-        others = inherited_labels(name, field(self.body, dict, "Labels"), siblings.values())
-        labels = labels_in(self.body, others=others) | others
-        self.rules.check_creation(DockerSecret("", name, 0, labels, driver), siblings.values())
-        spec: Json = {"Name": name, "Labels": labels, "Data": field(self.body, str, "Data")}
+        name = typed_body_field(self.body, str, "Name")
+        driver = typed_body_field(self.body, str, "Templating", "Name")
+        siblings = self._docker_secrets_of_entry(typed_body_field(self.body, str, "Labels", SECRET))
+        others = labels_inherited_from_former_alias(
+            name, typed_body_field(self.body, dict, "Labels"), siblings.values()
+        )
+        labels = validated_bridge_labels_in(self.body, others=others) | others
+        self.rules.check_secret_creation(
+            DockerSecret("", name, 0, labels, driver), siblings.values()
+        )
+        spec: Json = {
+            "Name": name,
+            "Labels": labels,
+            "Data": typed_body_field(self.body, str, "Data"),
+        }
         if driver:
             spec["Templating"] = {"Name": driver}
         if siblings or self.rules.has_own_entry(labels[SECRET]):
@@ -157,17 +171,17 @@ class _DockerApiRequest:
 
     def _create_new_tree_secret_within_quota(self, spec: Json) -> Any:
         name = spec["Labels"][SECRET]
-        if not self.quota.is_likely_to_fit(self.rules):
+        if not self.quota.is_new_secret_likely_to_fit(self.rules):
             self._recount_and_check_tree_quota(name)
             return self._create("secret", spec)
         created = self._create("secret", spec)
         try:
             index = self._get(f"/secrets/{created['ID']}")["Version"]["Index"]
-            if not self.quota.confirm(self.rules, index):
+            if not self.quota.record_new_secret_and_check_fit(self.rules, index):
                 self._recount_and_check_tree_quota(name)
         except GuardRefusal:
             # The quota was used up past this guard, since its latest request.
-            self.record(AllowedWrite(write=Verb.REMOVE, object=f"secret {spec['Name']}"))
+            self.record(AllowedWrite(write=WriteVerb.REMOVE, object=f"secret {spec['Name']}"))
             self.engine.call("DELETE", f"/secrets/{created['ID']}")
             raise
         except EngineError:
@@ -180,38 +194,44 @@ class _DockerApiRequest:
         self.quota.forget()
         filters = json.dumps({"label": [f"{INSTANCE}={self.rules.instance}"]})
         listed = self._get("/secrets", filters=filters)
-        others = [each for each in map(_docker_secret, listed) if each.labels.get(SECRET) != name]
+        others = [
+            each for each in map(_parse_docker_secret, listed) if each.labels.get(SECRET) != name
+        ]
         self.rules.check_tree_quota(others)
         index = max((raw["Version"]["Index"] for raw in listed), default=0)
-        self.quota.record_count(self.rules, self.rules.room_in_trees(others) - 1, index)
+        self.quota.record_remaining_quota(
+            self.rules, self.rules.remaining_tree_quota(others) - 1, index
+        )
 
     def update_secret(self) -> None:
         raw = self._get(f"/secrets/{self.object_id}")
-        present = _docker_secret(raw)
-        if data := field(self.body, str, "Data"):
+        present = _parse_docker_secret(raw)
+        if data := typed_body_field(self.body, str, "Data"):
             # At version 0 the engine compares the data, and never writes.
-            self.rules.check_comparison(present)
+            self.rules.check_value_comparison(present)
             spec = raw["Spec"] | {"Data": data}
-            self.record(AllowedWrite(write=Verb.COMPARE, object=f"secret {present.name}"))
+            self.record(AllowedWrite(write=WriteVerb.COMPARE, object=f"secret {present.name}"))
             self.engine.call("POST", f"/secrets/{present.id}/update", spec, version=0)
             return
-        self._require_current_index(raw)
+        self._require_current_version_index(raw)
         # Only these are shown, so a guess of any other label's value must fail alike.
         others = labels_of_other_tools(
             shown.visible_secret(raw, self.rules.instance)["Spec"].get("Labels") or {}
         )
-        labels = labels_in(self.body, present.labels.get(STACK_LABEL), others=others)
+        labels = validated_bridge_labels_in(
+            self.body, present.labels.get(STACK_LABEL), others=others
+        )
         self.rules.check_labels(present, labels)
-        if saved := new_saved_labels(present.labels, labels):
-            check_saved_labels(saved, self._docker_secrets_of_entry(labels[SECRET]).values())
+        if saved := changed_saved_alias_labels(present.labels, labels):
+            check_saved_alias_labels(saved, self._docker_secrets_of_entry(labels[SECRET]).values())
         self._check_new_rollout_records(present, labels)
         wanted = _with_labels_of_other_tools(raw, labels)
-        if STACK_LABEL not in field(self.body, dict, "Labels"):
+        if STACK_LABEL not in typed_body_field(self.body, dict, "Labels"):
             wanted.pop(STACK_LABEL, None)  # or `docker stack rm` would remove the secret
         self._write_labels("secret", raw, wanted)
 
     def _check_new_rollout_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
-        records = new_baselines(present.labels, labels)
+        records = rollout_records_with_new_baseline(present.labels, labels)
         if not records:
             return
         if not all(map(_ID.fullmatch, records)):
@@ -220,67 +240,75 @@ class _DockerApiRequest:
         services = {raw["ID"]: raw for raw in listed}
         if not records.keys() <= services.keys():
             raise OutdatedObject  # the service was removed since the bridge decided
-        named = self._secrets_named_by(ref for raw in listed for ref in references_in(raw["Spec"]))
+        named = self._read_referenced_secrets(
+            ref for raw in listed for ref in secret_references_in(raw["Spec"])
+        )
         docker_secrets = named | self._docker_secrets_of_entry(labels[SECRET])
         for service_id, record in records.items():
-            self.rules.check_record(labels[SECRET], record, services[service_id], docker_secrets)
+            self.rules.check_rollout_record(
+                labels[SECRET], record, services[service_id], docker_secrets
+            )
 
     def remove_secret(self) -> None:
-        present = _docker_secret(self._get(f"/secrets/{self.object_id}"))
-        self.rules.check_removal(present)
-        self.record(AllowedWrite(write=Verb.REMOVE, object=f"secret {present.name}"))
+        present = _parse_docker_secret(self._get(f"/secrets/{self.object_id}"))
+        self.rules.check_secret_removal(present)
+        self.record(AllowedWrite(write=WriteVerb.REMOVE, object=f"secret {present.name}"))
         self.engine.call("DELETE", f"/secrets/{present.id}")
 
     def create_config(self) -> Any:
-        name = field(self.body, str, "Name")
-        self.rules.check_config(name)
-        spec = {"Name": name, "Labels": labels_in(self.body), "Data": _CONFIG_DATA}
+        name = typed_body_field(self.body, str, "Name")
+        self.rules.check_docker_config_name(name)
+        spec = {"Name": name, "Labels": validated_bridge_labels_in(self.body), "Data": _CONFIG_DATA}
         return self._create("config", spec)
 
     def update_config(self) -> None:
         raw = self._get(f"/configs/{self.object_id}")
-        self.rules.check_config(raw["Spec"]["Name"])
-        self._require_current_index(raw)
-        self._write_labels("config", raw, _with_labels_of_other_tools(raw, labels_in(self.body)))
+        self.rules.check_docker_config_name(raw["Spec"]["Name"])
+        self._require_current_version_index(raw)
+        self._write_labels(
+            "config", raw, _with_labels_of_other_tools(raw, validated_bridge_labels_in(self.body))
+        )
 
     def _create(self, kind: str, spec: Json) -> Any:
-        self._log_label_change(Verb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
+        self._log_label_change(WriteVerb.CREATE, f"{kind} {spec['Name']}", {}, spec["Labels"])
         return filter_fields(self.engine.call("POST", f"/{kind}s/create", spec), shown.CREATED)
 
     def _write_labels(self, kind: str, raw: Json, labels: dict[str, str]) -> None:
         spec = raw["Spec"]
         self._log_label_change(
-            Verb.UPDATE, f"{kind} {spec['Name']}", spec.get("Labels") or {}, labels
+            WriteVerb.UPDATE, f"{kind} {spec['Name']}", spec.get("Labels") or {}, labels
         )
-        self._write(kind, raw, spec | {"Labels": labels})
+        self._update_object_unless_changed(kind, raw, spec | {"Labels": labels})
 
     def _log_label_change(
-        self, verb: Verb, subject: str, before: dict[str, str], after: dict[str, str]
+        self, verb: WriteVerb, subject: str, before: dict[str, str], after: dict[str, str]
     ) -> None:
-        write = AllowedWrite(write=verb, object=subject, labels=changed_labels(before, after))
-        if subject == f"config {lease_config_name(self.rules.instance)}":
-            write = as_lease_write(write, before, after)
+        write = AllowedWrite(
+            write=verb, object=subject, labels=describe_changed_labels(before, after)
+        )
+        if subject == f"config {leader_lease_config_name(self.rules.instance)}":
+            write = annotate_leader_lease_write(write, before, after)
         self.record(write)
 
     # --- services --------------------------------------------------------------------------------
 
     def update_service(self) -> Any:
         raw = self._get(f"/services/{self.object_id}")
-        self._require_current_index(raw)
-        spec, after = raw["Spec"], references_in(self.body)
-        labels, before = spec.get("Labels") or {}, references_in(spec)
-        woken = field(self.body, str, "Labels", WOKEN)
+        self._require_current_version_index(raw)
+        spec, after = raw["Spec"], secret_references_in(self.body)
+        labels, before = spec.get("Labels") or {}, secret_references_in(spec)
+        woken = typed_body_field(self.body, str, "Labels", WOKEN)
         if woken == labels.get(WOKEN):
             woken = ""
-        previous = references_in(raw.get("PreviousSpec") or {})
-        docker_secrets = self._secrets_named_by((*before, *previous, *after))
+        previous = secret_references_in(raw.get("PreviousSpec") or {})
+        docker_secrets = self._read_referenced_secrets((*before, *previous, *after))
         for reference in after:
             if reference.secret_id not in docker_secrets:
                 raise EngineError(HTTPStatus.NOT_FOUND, "secret not found")
-        for name in self.rules.moved_secrets(raw, after, docker_secrets):
+        for name in self.rules.secrets_with_changed_references(raw, after, docker_secrets):
             docker_secrets |= self._docker_secrets_of_entry(name)
-        to_zero = count_in(self.body) == 0 and count_in(spec) != 0
-        self.rules.check_update(raw, after, woken, docker_secrets, to_zero=to_zero)
+        to_zero = task_count_in(self.body) == 0 and task_count_in(spec) != 0
+        self.rules.check_service_update(raw, after, woken, docker_secrets, to_zero=to_zero)
         if to_zero:
             (mode,) = spec["Mode"]
             spec["Mode"][mode][COUNTS[mode]] = 0
@@ -289,14 +317,14 @@ class _DockerApiRequest:
         if woken:
             spec["Labels"] = labels | {WOKEN: woken}
         write = AllowedWrite(
-            write=Verb.UPDATE,
+            write=WriteVerb.UPDATE,
             object=f"service {spec['Name']}",
             labels=WOKEN if woken else "",
-            references=changed_references(before, after, docker_secrets),
+            references=describe_changed_references(before, after, docker_secrets),
             message="its count is set to 0" if to_zero else "",
         )
         self.record(write)
-        self._write("service", raw, spec)
+        self._update_object_unless_changed("service", raw, spec)
         return {}
 
     # --- the engine ------------------------------------------------------------------------------
@@ -304,17 +332,17 @@ class _DockerApiRequest:
     def _get(self, path: str, **query: str) -> Any:
         return self.engine.call("GET", path, **query)
 
-    def _require_current_index(self, raw: Json) -> None:
+    def _require_current_version_index(self, raw: Json) -> None:
         if self.query["version"] != str(raw["Version"]["Index"]):
             raise OutdatedObject
 
-    def _write(self, kind: str, raw: Json, spec: Json) -> None:
+    def _update_object_unless_changed(self, kind: str, raw: Json, spec: Json) -> None:
         """Write an object, unless it has changed since the rules have seen it."""
         self.engine.call(
             "POST", f"/{kind}s/{raw['ID']}/update", spec, version=raw["Version"]["Index"]
         )
 
-    def _secrets_named_by(self, references: Iterable[Reference]) -> dict[str, DockerSecret]:
+    def _read_referenced_secrets(self, references: Iterable[Reference]) -> dict[str, DockerSecret]:
         ids = sorted({ref.secret_id for ref in references if _ID.fullmatch(ref.secret_id)})
         return self._find_secrets(id=ids) if ids else {}
 
@@ -325,13 +353,13 @@ class _DockerApiRequest:
 
     def _find_secrets(self, **filters: list[str]) -> dict[str, DockerSecret]:
         listed = self._get("/secrets", filters=json.dumps(filters))
-        return {raw["ID"]: _docker_secret(raw) for raw in listed}
+        return {raw["ID"]: _parse_docker_secret(raw) for raw in listed}
 
 
 def _set_references(spec: Json, references: list[Reference]) -> None:
     """Replace a spec's references; those that stay keep the engine's own form."""
     container = spec["TaskTemplate"]["ContainerSpec"]
-    as_read = dict(zip(references_in(spec), container.get("Secrets") or (), strict=True))
+    as_read = dict(zip(secret_references_in(spec), container.get("Secrets") or (), strict=True))
     container["Secrets"] = [as_read.get(ref) or ref.write() for ref in references]
 
 
@@ -341,7 +369,7 @@ def _with_labels_of_other_tools(raw: Json, labels: dict[str, str]) -> dict[str, 
     return {key: present[key] for key in present.keys() - bridge_labels(present).keys()} | labels
 
 
-def _docker_secret(raw: Json) -> DockerSecret:
+def _parse_docker_secret(raw: Json) -> DockerSecret:
     spec = raw["Spec"]
     driver = (spec.get("Templating") or {}).get("Name") or ""
     return DockerSecret(raw["ID"], spec["Name"], 0, spec.get("Labels") or {}, driver)

@@ -8,7 +8,7 @@ import socket
 from pathlib import Path
 
 
-def listening(path: Path) -> tuple[socket.socket, int]:
+def open_listening_socket(path: Path) -> tuple[socket.socket, int]:
     """Return a socket that listens at a path, and the inode of its file. Raises ``OSError``.
 
     It listens under another name first, so that a predecessor answers until this guard does.
@@ -28,7 +28,7 @@ def listening(path: Path) -> tuple[socket.socket, int]:
     return listener, inode
 
 
-def is_abandoned(path: Path) -> bool:
+def has_no_listener(path: Path) -> bool:
     """Return whether no process listens at a path."""
     with socket.socket(socket.AF_UNIX) as probe:
         probe.setblocking(False)

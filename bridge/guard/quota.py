@@ -45,7 +45,7 @@ class TreeQuota:
         self._clock = clock
         self._count: _TreeSecretCount | None = None
 
-    def record_count(self, rules: GuardRules, room: int, index: int) -> None:
+    def record_remaining_quota(self, rules: GuardRules, room: int, index: int) -> None:
         """Record that ``room`` further secrets were allowed at a version index, or after it."""
         self._count = _TreeSecretCount(
             rules=rules,
@@ -55,14 +55,14 @@ class TreeQuota:
             latest_index=index,
         )
 
-    def is_likely_to_fit(self, rules: GuardRules) -> bool:
+    def is_new_secret_likely_to_fit(self, rules: GuardRules) -> bool:
         """Return whether a further secret fits, unless others have written since the latest one."""
         count = self._count
         if count is None or count.rules is not rules or self._clock() > count.at + MAX_AGE:
             return False
         return count.latest_index < count.last_safe_index
 
-    def confirm(self, rules: GuardRules, index: int) -> bool:
+    def record_new_secret_and_check_fit(self, rules: GuardRules, index: int) -> bool:
         """Record the index of a new Docker secret; return whether it is certain to fit."""
         count = self._count
         if count is None or count.rules is not rules:

@@ -15,7 +15,7 @@ COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "TotalCompletions"}
 """The key of a service's count, by its mode. The global modes have none."""
 
 
-def field(body: object, kind: type[_T], *keys: str) -> _T:
+def typed_body_field(body: object, kind: type[_T], *keys: str) -> _T:
     """Return the value below some keys; the empty one of its kind if it is absent."""
     value: Any = body
     for key in keys:
@@ -29,7 +29,7 @@ def field(body: object, kind: type[_T], *keys: str) -> _T:
     return value
 
 
-def labels_in(
+def validated_bridge_labels_in(
     body: object, stack: str | None = None, *, others: Mapping[str, str] | None = None
 ) -> dict[str, str]:
     """Return the bridges' labels for a Docker secret or config.
@@ -38,7 +38,7 @@ def labels_in(
         stack: The stack that the object belongs to. The body may repeat that label.
         others: Labels of other tools that the body may repeat too.
     """
-    labels = dict(field(body, dict, "Labels"))
+    labels = dict(typed_body_field(body, dict, "Labels"))
     repeated = {**(others or {}), STACK_LABEL: stack}
     for label, value in repeated.items():
         if value is not None and labels.get(label) == value:
@@ -52,28 +52,40 @@ def labels_in(
     return labels
 
 
-def reference_in(raw: object) -> Reference:
+def parse_secret_reference(raw: object) -> Reference:
     """Return a reference of a spec, or of a roll record."""
     return Reference(
-        secret_id=field(raw, str, "SecretID"),
-        secret_name=field(raw, str, "SecretName"),
-        file_name=field(raw, str, "File", "Name"),
-        uid=field(raw, str, "File", "UID"),
-        gid=field(raw, str, "File", "GID"),
-        mode=field(raw, int, "File", "Mode"),
+        secret_id=typed_body_field(raw, str, "SecretID"),
+        secret_name=typed_body_field(raw, str, "SecretName"),
+        file_name=typed_body_field(raw, str, "File", "Name"),
+        uid=typed_body_field(raw, str, "File", "UID"),
+        gid=typed_body_field(raw, str, "File", "GID"),
+        mode=typed_body_field(raw, int, "File", "Mode"),
     )
 
 
-def references_in(spec: object) -> list[Reference]:
+def secret_references_in(spec: object) -> list[Reference]:
     """Return the references of a service's spec."""
-    return list(map(reference_in, field(spec, list, "TaskTemplate", "ContainerSpec", "Secrets")))
+    return list(
+        map(
+            parse_secret_reference,
+            typed_body_field(spec, list, "TaskTemplate", "ContainerSpec", "Secrets"),
+        )
+    )
 
 
-def count_in(spec: object) -> int | None:
+def task_count_in(spec: object) -> int | None:
     """Return how many tasks a spec runs; None if it gives no count."""
-    if field(spec, dict, "Mode", "ReplicatedJob").get("MaxConcurrent") == 0:
+    if typed_body_field(spec, dict, "Mode", "ReplicatedJob").get("MaxConcurrent") == 0:
         return 0  # release 0.2.0 scaled a job in this way
     for mode, key in COUNTS.items():
-        if field(spec, dict, "Mode", mode).get(key) is not None:
-            return field(spec, int, "Mode", mode, key)
+        if typed_body_field(spec, dict, "Mode", mode).get(key) is not None:
+            return typed_body_field(spec, int, "Mode", mode, key)
     return None
+
+
+# Former names, which are released.
+field = typed_body_field
+labels_in = validated_bridge_labels_in
+reference_in = parse_secret_reference
+references_in = secret_references_in

@@ -11,10 +11,15 @@ from typing import Any
 
 from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.guard.refusals import GuardRefusal, GuardRule, OutdatedObject
-from bridge.guard.requests import count_in, reference_in, references_in
-from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, is_granted
-from bridge.model.configuration.hand_made_names import match_name
-from bridge.model.cycle.leadership import lease_config_name
+from bridge.guard.requests import parse_secret_reference, secret_references_in, task_count_in
+from bridge.model.configuration.desired import (
+    Desired,
+    DesiredSecret,
+    FileFields,
+    may_request_secret_by_label,
+)
+from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.stored.alias import (
     labels_of_other_tools,
     read_foreign_labels,
@@ -22,7 +27,11 @@ from bridge.model.stored.alias import (
 )
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.allowed import AllowedReferenceChanges, forbidden_change, secret_of
+from bridge.model.swarm.allowed import (
+    AllowedReferenceChanges,
+    forbidden_change,
+    secret_name_in_labels,
+)
 from bridge.model.swarm.file_fields import read_request_label, secret_request_labels
 from bridge.model.swarm.service import GUARD_LABEL, Reference
 from bridge.model.versions.labels import (
@@ -34,7 +43,7 @@ from bridge.model.versions.labels import (
     INSTANCE,
     PARTS,
     ROLL,
-    read_by_name,
+    read_labels_with_prefix,
 )
 from bridge.model.versions.names import (
     is_valid_name,
@@ -74,18 +83,20 @@ class GuardRules:
 
     # --- Docker secrets and configs --------------------------------------------------------------
 
-    def check_config(self, name: str) -> None:
+    def check_docker_config_name(self, name: str) -> None:
         """Allow only the instance's state and its leader's lease."""
-        if name not in (state_config_name(self.instance), lease_config_name(self.instance)):
+        if name not in (state_config_name(self.instance), leader_lease_config_name(self.instance)):
             raise GuardRefusal(GuardRule.OWNER, f"the config {name} is not of {self.instance}")
 
-    def check_creation(self, new: DockerSecret, siblings: Collection[DockerSecret]) -> None:
+    check_config = check_docker_config_name  # released name
+
+    def check_secret_creation(self, new: DockerSecret, siblings: Collection[DockerSecret]) -> None:
         """Allow a version, a file or an alias of a configured secret.
 
         Args:
             siblings: The Docker secrets that this secret has already.
         """
-        entries = self.configured(secret_of(new.labels, self.instance))
+        entries = self.configured(secret_name_in_labels(new.labels, self.instance))
         named = [secret for secret in entries if _has_allowed_name(secret, new)]
         if not named:
             raise GuardRefusal(
@@ -113,6 +124,8 @@ class GuardRules:
                 GuardRule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}"
             )
 
+    check_creation = check_secret_creation  # released name
+
     def has_own_entry(self, name: str) -> bool:
         """Return whether a secret has an entry of its own, and is of no tree."""
         return name in self._listed
@@ -121,7 +134,7 @@ class GuardRules:
 
     def check_tree_quota(self, own: Iterable[DockerSecret]) -> None:
         """Allow a further secret of a tree. Paths that are gone keep their versions for a time."""
-        if self.room_in_trees(own) <= 0:
+        if self.remaining_tree_quota(own) <= 0:
             remedy = "`forget` those that are gone, or raise `max_secrets`"
             raise GuardRefusal(
                 GuardRule.QUOTA, f"the trees have {self._max_tree_secrets} secrets: {remedy}"
@@ -129,28 +142,32 @@ class GuardRules:
 
     check_growth = check_tree_quota  # released name
 
-    def room_in_trees(self, own: Iterable[DockerSecret]) -> int:
+    def remaining_tree_quota(self, own: Iterable[DockerSecret]) -> int:
         """Return how many further secrets the trees may have."""
         names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
         return self._max_tree_secrets - sum(bool(self.configured(name)) for name in names)
 
-    def check_removal(self, present: DockerSecret) -> None:
+    def check_secret_removal(self, present: DockerSecret) -> None:
         """Allow it for the instance's own."""
-        if secret_of(present.labels, self.instance) is None:
+        if secret_name_in_labels(present.labels, self.instance) is None:
             raise GuardRefusal(GuardRule.OWNER, f"{present.name} is not of {self.instance}")
 
-    def check_comparison(self, present: DockerSecret) -> None:
+    check_removal = check_secret_removal  # released name
+
+    def check_value_comparison(self, present: DockerSecret) -> None:
         """Allow a guess of the content for the instance's own, and for what it may adopt."""
-        is_own = secret_of(present.labels, self.instance) is not None
+        is_own = secret_name_in_labels(present.labels, self.instance) is not None
         if not is_own and not any(self.may_adopt(name, present) for name in self._listed):
             raise self._not_adoptable_error(present)
 
+    check_comparison = check_value_comparison  # released name
+
     def check_labels(self, present: DockerSecret, wanted: Labels) -> None:
         """Allow new labels on the instance's own, an adoption, and the end of one."""
-        name = secret_of(present.labels, self.instance)
+        name = secret_name_in_labels(present.labels, self.instance)
         was_adopted = ADOPTED in present.labels
         adopts = name is None or (ADOPTED in wanted and not was_adopted)
-        adopter = secret_of(wanted, self.instance)
+        adopter = secret_name_in_labels(wanted, self.instance)
         if adopts and adopter and not self.configured(adopter):
             raise GuardRefusal(GuardRule.NAME, f"{adopter} is no configured secret")
         if adopts and not self.may_adopt(adopter, present):
@@ -170,7 +187,7 @@ class GuardRules:
         """Let no other Docker secret pass for an alias, of which the guard shows all labels."""
         if ALIAS_OF in present.labels or ALIAS_OF not in wanted:
             return
-        entries = self.configured(secret_of(wanted, self.instance))
+        entries = self.configured(secret_name_in_labels(wanted, self.instance))
         aliases = {alias for secret in entries for _, alias in secret.aliases}
         if present.name not in aliases:
             raise GuardRefusal(GuardRule.NAME, f"{present.name} is no alias of a configured secret")
@@ -182,7 +199,7 @@ class GuardRules:
             return False
         if any(present.name == alias for _, alias in secret.aliases):
             return True
-        match = match_name(secret, present.name)
+        match = match_hand_made_name(secret, present.name)
         return match is not None and match.is_adoptable and not why_not_adoptable(secret)
 
     def _not_adoptable_error(self, present: DockerSecret) -> GuardRefusal:
@@ -191,7 +208,7 @@ class GuardRules:
 
     # --- services --------------------------------------------------------------------------------
 
-    def check_record(
+    def check_rollout_record(
         self, name: str, record: RollRecord, service: Json, docker_secrets: DockerSecrets
     ) -> None:
         """Allow a roll record to name only what the secret may replace, or an earlier one names.
@@ -205,7 +222,7 @@ class GuardRules:
             for each in allowances
             for ref in (*each.replaceable_references, *each.restorable_references)
         ]
-        for reference in map(reference_in, record.before):
+        for reference in map(parse_secret_reference, record.before):
             if reference in allowed_references:
                 continue
             if record.index < service["Version"]["Index"]:
@@ -213,14 +230,18 @@ class GuardRules:
             message = f"{service['Spec']['Name']} has no {reference.secret_name} of {name} there"
             raise GuardRefusal(GuardRule.RECORD, message)
 
-    def moved_secrets(
+    check_record = check_rollout_record  # released name
+
+    def secrets_with_changed_references(
         self, service: Json, after: Collection[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
         """Return the names of the instance's secrets whose references an update changes."""
-        changed = set(references_in(service["Spec"])).symmetric_difference(after)
+        changed = set(secret_references_in(service["Spec"])).symmetric_difference(after)
         return self._own_secret_names_in(changed, docker_secrets)
 
-    def check_update(
+    moved_secrets = secrets_with_changed_references  # released name
+
+    def check_service_update(
         self,
         service: Json,
         after: list[Reference],
@@ -233,11 +254,12 @@ class GuardRules:
 
         Args:
             woken: The label's new value; empty if it stays.
-            docker_secrets: Those that both specs and ``after`` name, and all of ``moved_secrets``.
+            docker_secrets: Those that both specs and ``after`` name, and all of
+                ``secrets_with_changed_references``.
             to_zero: Whether the update also sets the service's count to 0.
         """
         spec = service["Spec"]
-        name, before = spec["Name"], references_in(spec)
+        name, before = spec["Name"], secret_references_in(spec)
         if GUARD_LABEL in (spec.get("Labels") or ()):
             raise GuardRefusal(GuardRule.SERVICE, f"{name} is a guard")
         _check_job_update(spec, to_zero=to_zero, moves=set(after) != set(before))
@@ -247,16 +269,22 @@ class GuardRules:
             raise GuardRefusal(
                 GuardRule.BODY, f"the label `woken` has over {MAX_WOKEN_LABEL_LENGTH} characters"
             )
-        if woken and not self._is_managed(service, docker_secrets):
+        if woken and not self._service_has_or_may_get_own_secrets(service, docker_secrets):
             raise GuardRefusal(GuardRule.SERVICE, f"{name} has no secret of {self.instance}")
-        moved = self.moved_secrets(service, after, docker_secrets)
+        moved = self.secrets_with_changed_references(service, after, docker_secrets)
         allowances = self._allowed_reference_changes(moved, service, docker_secrets)
         if forbidden := forbidden_change(before, after, allowances):
             raise GuardRefusal(GuardRule.REFERENCES, f"{name}: {forbidden}")
 
-    def _is_managed(self, service: Json, docker_secrets: DockerSecrets) -> bool:
+    check_update = check_service_update  # released name
+
+    def _service_has_or_may_get_own_secrets(
+        self, service: Json, docker_secrets: DockerSecrets
+    ) -> bool:
         spec = service["Spec"]
-        references = references_in(spec) + references_in(service.get("PreviousSpec") or {})
+        references = secret_references_in(spec) + secret_references_in(
+            service.get("PreviousSpec") or {}
+        )
         if self._own_secret_names_in(references, docker_secrets):
             return True
         names = (*self._listed, *secret_request_labels(spec.get("Labels") or {}))
@@ -270,21 +298,29 @@ class GuardRules:
         self, references: Iterable[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
         named = (docker_secrets.get(reference.secret_id) for reference in references)
-        return {name for each in named if each and (name := secret_of(each.labels, self.instance))}
+        return {
+            name
+            for each in named
+            if each and (name := secret_name_in_labels(each.labels, self.instance))
+        }
 
     def _allowed_reference_changes(
         self, names: Iterable[str], service: Json, docker_secrets: DockerSecrets
     ) -> list[AllowedReferenceChanges]:
         label, allowances = ROLL + service["ID"], []
         for name in names:
-            own = (s for s in docker_secrets.values() if secret_of(s.labels, self.instance) == name)
+            own = (
+                s
+                for s in docker_secrets.values()
+                if secret_name_in_labels(s.labels, self.instance) == name
+            )
             records = [RollRecord.read(each.labels[label]) for each in own if label in each.labels]
             allowances += [
                 AllowedReferenceChanges(
                     instance=self.instance,
                     secret=secret,
                     files=self._allowed_file_fields(secret, service["Spec"]),
-                    present=references_in(service["Spec"]),
+                    present=secret_references_in(service["Spec"]),
                     records=list(filter(None, records)),
                     docker_secrets=docker_secrets,
                 )
@@ -298,27 +334,29 @@ class GuardRules:
             if mapping.service == spec["Name"]:
                 return mapping.files
         value = secret_request_labels(spec.get("Labels") or {}).get(secret.name)
-        if value is None or not is_granted(self._desired.discovery, spec["Name"], secret.name):
+        if value is None or not may_request_secret_by_label(
+            self._desired.discovery, spec["Name"], secret.name
+        ):
             return ()
         fields = read_request_label(value)
         return (fields,) if isinstance(fields, FileFields) else ()
 
 
-def new_baselines(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
+def rollout_records_with_new_baseline(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
     """Return the roll records that give a service something new to return to, by its id."""
     changed = {label: text for label, text in wanted.items() if present.get(label) != text}
-    before = read_by_name(
+    before = read_labels_with_prefix(
         {label: present.get(label, "") for label in changed}, ROLL, RollRecord.read
     )
     return {
         service_id: record
-        for service_id, record in read_by_name(changed, ROLL, RollRecord.read).items()
+        for service_id, record in read_labels_with_prefix(changed, ROLL, RollRecord.read).items()
         if record.before
         and (service_id not in before or before[service_id].before != record.before)
     }
 
 
-def new_saved_labels(present: Labels, wanted: Labels) -> dict[str, str]:
+def changed_saved_alias_labels(present: Labels, wanted: Labels) -> dict[str, str]:
     """Return the labels ``others.<alias>`` that a write sets or changes, by the alias's name."""
     return {
         label.removeprefix(FOREIGN_LABELS): text
@@ -327,7 +365,7 @@ def new_saved_labels(present: Labels, wanted: Labels) -> dict[str, str]:
     }
 
 
-def check_saved_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
+def check_saved_alias_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
     """Allow saving only the labels that other tools have really put on an alias.
 
     They may grant access, and the next alias of that name gets them.
@@ -340,7 +378,9 @@ def check_saved_labels(saved: Labels, siblings: Iterable[DockerSecret]) -> None:
         raise OutdatedObject
 
 
-def inherited_labels(name: str, wanted: Labels, siblings: Iterable[DockerSecret]) -> dict[str, str]:
+def labels_inherited_from_former_alias(
+    name: str, wanted: Labels, siblings: Iterable[DockerSecret]
+) -> dict[str, str]:
     """Return a new alias's labels of other tools if they were saved from its predecessor."""
     others = labels_of_other_tools(wanted)
     saved = (read_foreign_labels(each.labels.get(FOREIGN_LABELS + name, "")) for each in siblings)
@@ -354,9 +394,9 @@ def _check_job_update(spec: Json, *, to_zero: bool, moves: bool) -> None:
         moves: Whether the update changes a reference.
     """
     name = spec["Name"]
-    if _is_job(spec) and not to_zero and count_in(spec) != 0:
+    if _is_job(spec) and not to_zero and task_count_in(spec) != 0:
         raise GuardRefusal(GuardRule.SERVICE, f"{name} is a job, which the update would run again")
-    if to_zero and not _has_count_and_can_finish(spec):
+    if to_zero and not _is_replicated_and_runs_to_completion(spec):
         raise GuardRefusal(GuardRule.SERVICE, f"{name} is no replicated job, so its count is fixed")
     if (to_zero or _is_job(spec)) and not moves:
         raise GuardRefusal(GuardRule.SERVICE, f"the job {name} is updated only with a reference")
@@ -366,7 +406,7 @@ def _is_job(spec: Json) -> bool:
     return not {"ReplicatedJob", "GlobalJob"}.isdisjoint(spec.get("Mode") or ())
 
 
-def _has_count_and_can_finish(spec: Json) -> bool:
+def _is_replicated_and_runs_to_completion(spec: Json) -> bool:
     """Return whether a service has a count, and leaves a task alone that has run to its end."""
     mode = spec.get("Mode") or ()
     restart = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition")
@@ -381,4 +421,5 @@ def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
 
 
 # Former names, which are released.
+new_baselines = rollout_records_with_new_baseline
 Rules = GuardRules

@@ -18,12 +18,12 @@ import uvicorn
 
 from bridge.guard.calls import handle_request
 from bridge.guard.engine import GuardEngineConnection
-from bridge.guard.listener import is_abandoned, listening
+from bridge.guard.listener import has_no_listener, open_listening_socket
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, NoAnswer
 from bridge.guard.rules import GuardRules
 from bridge.guard.write_log import WriteLog
-from bridge.guard.writes import AllowedWrite, Verb
+from bridge.guard.writes import AllowedWrite, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
@@ -66,7 +66,7 @@ class Guard:
         self._start()
 
     def _start(self) -> None:
-        listener, self._inode = listening(self._listen)
+        listener, self._inode = open_listening_socket(self._listen)
         config = uvicorn.Config(
             self._serve,
             http="h11",
@@ -86,13 +86,15 @@ class Guard:
         self.thread = threading.Thread(target=self._server.run, args=([listener],), daemon=True)
         self.thread.start()
 
-    def is_replaced(self) -> bool:
+    def is_replaced_by_another_guard(self) -> bool:
         """Return whether another guard answers in this one's place."""
-        return not self._still_owns_socket_file() and not is_abandoned(self._listen)
+        return not self._still_owns_socket_file() and not has_no_listener(self._listen)
+
+    is_replaced = is_replaced_by_another_guard  # released name
 
     def has_lost_socket(self) -> bool:
         """Return whether nobody answers: a successor has ended, or the file was removed."""
-        return not self._still_owns_socket_file() and is_abandoned(self._listen)
+        return not self._still_owns_socket_file() and has_no_listener(self._listen)
 
     def _still_owns_socket_file(self) -> bool:
         with suppress(OSError):
@@ -178,7 +180,7 @@ class Guard:
 
     def _log_engine_error(self, error: EngineError, path: str, writes: list[AllowedWrite]) -> None:
         for write in writes:
-            if write.write != Verb.COMPARE:  # the engine gives its result as an error
+            if write.write != WriteVerb.COMPARE:  # the engine gives its result as an error
                 # Without the engine's message, in which a plugin may repeat the body.
                 fields = {"path": path, "object": write.object, "status": int(error.status)}
                 logger().info(Event.GUARD_WRITE_FAILED, **fields)

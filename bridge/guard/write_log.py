@@ -45,7 +45,7 @@ class WriteLog:
     def record(self, write: AllowedWrite, path: str) -> None:
         """Log a write at once, or count it if it is a plain renewal."""
         with self._lock:
-            if self._ends_series_of_lease_renewals(write):
+            if self._ends_series_of_leader_lease_renewals(write):
                 self.flush()
             if not write.is_renewal:
                 _log_allowed_write(write, path=path)
@@ -58,7 +58,7 @@ class WriteLog:
                 )
             self._renewals.count += 1
 
-    def _ends_series_of_lease_renewals(self, write: AllowedWrite) -> bool:
+    def _ends_series_of_leader_lease_renewals(self, write: AllowedWrite) -> bool:
         if self._renewals is None or write == self._renewals.write:
             return False
         return write.is_renewal or write.object == self._renewals.write.object

@@ -22,7 +22,7 @@ _MAX_LABELS = 2000
 _MAX_HOST = 100
 
 
-class Verb(StrEnum):
+class WriteVerb(StrEnum):
     """The kind of a write. A comparison changes nothing, but is a guess of a secret's value."""
 
     CREATE = "create"
@@ -44,7 +44,7 @@ class AllowedWrite:
         is_renewal: Whether it only extends that lease.
     """
 
-    write: Verb
+    write: WriteVerb
     object: str
     labels: str = ""
     references: str = ""
@@ -53,7 +53,7 @@ class AllowedWrite:
     is_renewal: bool = False
 
 
-def as_lease_write(
+def annotate_leader_lease_write(
     write: AllowedWrite, before: Mapping[str, str], after: Mapping[str, str]
 ) -> AllowedWrite:
     """Return a write of the leader's lease with its meaning, given the config's labels."""
@@ -83,13 +83,13 @@ def _labels_without_renewal_times(labels: Mapping[str, str]) -> dict[str, object
     return {**labels, HOLDER_LABEL: holder}
 
 
-def changed_labels(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+def describe_changed_labels(before: Mapping[str, str], after: Mapping[str, str]) -> str:
     """Return the names of the labels that differ."""
     names = (name for name in sorted({*before, *after}) if before.get(name) != after.get(name))
     return shortened(", ".join(names), _MAX_LABELS)
 
 
-def changed_references(
+def describe_changed_references(
     before: Sequence[Reference],
     after: Sequence[Reference],
     docker_secrets: Mapping[str, DockerSecret],

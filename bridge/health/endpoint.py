@@ -32,10 +32,10 @@ HEALTH_TIMEOUT = 5.0
 SNAPSHOT_TIMEOUT = 10.0
 """Timeout in seconds for a bridge's view of Vault, which it may have to read first."""
 
-_HEALTH, _VAULT = "health", "vault"
+_HEALTH_QUERY, _VAULT_SNAPSHOT_QUERY = "health", "vault"
 _LONGEST_QUERY = 1 << 24
 _LONGEST_ANSWER = 1 << 28
-_CREDENTIALS = struct.Struct("3i")
+_PEER_CREDENTIALS_STRUCT = struct.Struct("3i")
 
 SnapshotProvider = Callable[[Sequence[str]], Mapping[str, Any] | None]
 """Returns a snapshot of Vault's state as JSON values, after rereading the labelled sources."""
@@ -56,7 +56,7 @@ def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
                 " runs the bridge",
             )
         try:
-            answer = _send_query(connection, _HEALTH)
+            answer = _send_query(connection, _HEALTH_QUERY)
             if not answer:
                 return Health(
                     healthy=False,
@@ -90,7 +90,7 @@ def query_vault_snapshot(
             connection.connect(_socket_address(instance))
             if not _is_same_user_or_root(connection):
                 return None
-            return json.loads(_send_query(connection, _VAULT, *refresh) or "null")
+            return json.loads(_send_query(connection, _VAULT_SNAPSHOT_QUERY, *refresh) or "null")
         except (OSError, ValueError):
             return None
 
@@ -169,7 +169,7 @@ def _answer_client(
         answer: Mapping[str, Any] | None
         with connection.makefile() as stream:
             query, *refresh = json.loads(stream.readline(_LONGEST_QUERY))
-        if query == _VAULT:
+        if query == _VAULT_SNAPSHOT_QUERY:
             answer = get_snapshot(refresh)
         else:
             health = get_health()
@@ -194,8 +194,10 @@ def _is_same_user_or_root(connection: socket.socket) -> bool:
     """Return whether the other side runs as our user, or as root."""
     if sys.platform != "linux":
         return False  # only Linux says who the other side is in this way
-    raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-    user = _CREDENTIALS.unpack(raw)[1]
+    raw = connection.getsockopt(
+        socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER_CREDENTIALS_STRUCT.size
+    )
+    user = _PEER_CREDENTIALS_STRUCT.unpack(raw)[1]
     return user in (0, os.geteuid())
 
 

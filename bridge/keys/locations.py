@@ -14,20 +14,20 @@ from urllib.parse import SplitResult, urlsplit
 HTTP = ("https", "http")
 
 
-def in_folder(folder: Path, path: str | None) -> str:
+def resolve_path_in_folder(folder: Path, path: str | None) -> str:
     """Resolve a path relative to a folder, expanding ``~``. An empty path stays empty."""
     # Path.expanduser raises if the home directory does not exist.
     return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111
 
 
-def without_slashes(value: str) -> str:
+def strip_outer_slashes(value: str) -> str:
     """Strip the outer slashes of a Vault path, since Vault lists mounts as ``secret/``."""
     return value.strip().strip("/")
 
 
 def vault_path(value: str) -> str:
     """Validate a path in Vault, and return it without its outer slashes."""
-    path = without_slashes(value)
+    path = strip_outer_slashes(value)
     if not path or any(part in {"", ".", ".."} for part in path.split("/")):
         raise ValueError("a path is needed as in apps/shop/db, with no `/` doubled and no `..`")
     if not path.isprintable():

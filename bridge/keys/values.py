@@ -23,9 +23,9 @@ from bridge.keys.locations import (
     vault_address,
     vault_path,
 )
-from bridge.keys.locations import in_folder as in_folder  # noqa: PLC0414 - released here
-from bridge.keys.locations import without_slashes as without_slashes  # noqa: PLC0414 - as above
-from bridge.keys.written import WrittenInt
+from bridge.keys.locations import resolve_path_in_folder as resolve_path_in_folder  # noqa: PLC0414 - released here
+from bridge.keys.locations import strip_outer_slashes as strip_outer_slashes  # noqa: PLC0414 - as above
+from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
 from bridge.model.versions.names import MAX_INSTANCE, MAX_NAME, is_valid_name
@@ -39,17 +39,17 @@ def _unquote_int(value: object) -> object:
     return int(text) if text.isascii() and text.isdigit() else value
 
 
-def _interval(seconds: float) -> float:
+def _validate_interval(seconds: float) -> float:
     if seconds < UNITS["ms"] * 100:
         raise ValueError("100ms at least")
     return seconds
 
 
-def _poll_interval(value: object) -> float | str:
+def _parse_poll_interval(value: object) -> float | str:
     if isinstance(value, str) and value.strip() == AUTO:
         return AUTO
     try:
-        return _interval(duration(value))
+        return _validate_interval(duration(value))
     except ValueError as error:
         raise ValueError(f"{error}; or `{AUTO}`") from None
 
@@ -57,7 +57,7 @@ def _poll_interval(value: object) -> float | str:
 AUTO = "auto"
 
 
-def _max_age(value: object) -> float | str:
+def _parse_max_age(value: object) -> float | str:
     if isinstance(value, str) and value.strip() == NEVER:
         return NEVER
     try:
@@ -72,16 +72,16 @@ def _max_age(value: object) -> float | str:
 NEVER = "never"
 
 
-def _mode(value: object) -> int:
-    text = value.text if isinstance(value, WrittenInt) else value
+def _parse_file_mode(value: object) -> int:
+    text = value.text if isinstance(value, IntWithYamlText) else value
     return read_mode(text if isinstance(text, str) else "")
 
 
-def _digits(value: object) -> str:
+def _parse_uid_or_gid(value: object) -> str:
     return read_owner(value if isinstance(value, str) else "")
 
 
-def _name(value: str) -> str:
+def _validate_secret_or_file_name(value: str) -> str:
     if not is_valid_name(value):
         raise ValueError(
             f"a name has at most {MAX_NAME} letters, digits, `_`, `-` and `.`, and begins and ends"
@@ -90,7 +90,7 @@ def _name(value: str) -> str:
     return value
 
 
-def _instance(value: str) -> str:
+def _validate_instance_name(value: str) -> str:
     if len(value) > MAX_INSTANCE or not is_valid_name(value):
         raise ValueError(
             f"a name has at most {MAX_INSTANCE} letters, digits, `_`, `-` and `.`, and begins and"
@@ -99,24 +99,24 @@ def _instance(value: str) -> str:
     return value
 
 
-def _vault_folder(value: str) -> str:
+def _parse_vault_folder(value: str) -> str:
     """Validate a folder path. ``/`` means the whole mount and becomes the empty path."""
     return "" if value.strip() == "/" else vault_path(value)
 
 
-def _auth_mount(value: str) -> str:
+def _parse_auth_mount(value: str) -> str:
     """Accept both ``approle/``, as ``vault auth list`` shows it, and ``auth/approle``."""
     return vault_path(vault_path(value).removeprefix("auth/"))
 
 
-def _role(value: str) -> str:
+def _parse_role_name(value: str) -> str:
     role = value.strip()
     if not role or "/" in role:
         raise ValueError("the role's name alone is needed, without its API path")
     return role
 
 
-def _policy(value: str) -> str:
+def _parse_policy_name(value: str) -> str:
     if not re.fullmatch(r"\w(?:[\w.-]*\w)?", value, re.ASCII):
         raise ValueError(
             "a name has letters, digits, `_`, `-` and `.`, and begins and ends with a letter or"
@@ -125,12 +125,12 @@ def _policy(value: str) -> str:
     return value.lower()  # as Vault stores it
 
 
-def _probe_url(value: str) -> str:
+def _validate_probe_url(value: str) -> str:
     split_url(value, "https://shop.example.net/healthz", HTTP, "since no credential is sent")
     return value
 
 
-def _database_url(value: str) -> str:
+def _validate_database_url(value: str) -> str:
     example = "postgresql://db.example.net:5432/shop"
     parts = split_url(value, example, _DATABASES, "whom Vault makes")
     if parts.query or parts.fragment:
@@ -143,7 +143,7 @@ def _database_url(value: str) -> str:
 _DATABASES = ("postgresql", "postgres", "mysql", "mariadb")
 
 
-def is_plain_and_remote(address: str) -> bool:
+def is_plain_http_to_remote_host(address: str) -> bool:
     """Return whether tokens and values would cross a network in clear text."""
     parts = urlsplit(address)
     local = {"localhost", "127.0.0.1", "::1"}
@@ -168,8 +168,8 @@ def docker_host(value: str) -> str:
     return f"{scheme}://{rest}"
 
 
-def _listen(value: object) -> str:
-    if isinstance(value, WrittenInt | int):
+def _parse_listen_address(value: object) -> str:
+    if isinstance(value, IntWithYamlText | int):
         raise ValueError('an address in quotes is needed, as in ":9180"')  # noqa: TRY004 - for users
     if not isinstance(value, str):
         raise ValueError('a text is needed, as in ":9180"')  # noqa: TRY004 - as above
@@ -177,13 +177,13 @@ def _listen(value: object) -> str:
     return value.strip()
 
 
-def _percent(value: object) -> float:
+def _parse_percentage(value: object) -> float:
     if isinstance(value, str) and (match := re.fullmatch(r"\s*(\d{1,2})\s*%\s*", value)):
         return int(match[1]) / 100
     raise ValueError("a percentage of the lease's lifetime is needed, as in 33%")
 
 
-def _in_flight(value: object) -> int | float:
+def _parse_service_count_or_percentage(value: object) -> int | float:
     """Return a number of services as an int, or a percentage of them as a fraction."""
     if isinstance(value, str) and (match := re.fullmatch(r"\s*(\d{1,3})\s*%\s*", value)):
         fraction = int(match[1]) / 100
@@ -197,50 +197,66 @@ def _in_flight(value: object) -> int | float:
     )
 
 
-def _scheme(value: str) -> str:
+def _parse_url_scheme(value: str) -> str:
     scheme = value.strip().removesuffix("://").lower()
     if not re.fullmatch(r"[a-z0-9][a-z0-9.+-]*", scheme):
         raise ValueError("a scheme is needed, as in slack or mailtos")
     return scheme
 
 
-def _service(value: str) -> str:
+def _validate_service_name(value: str) -> str:
     if not re.fullmatch(r"[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?", value):
         raise ValueError("this cannot be the name of a Swarm service")
     return value
 
 
-def _service_pattern(value: str) -> str:
+def _validate_service_pattern(value: str) -> str:
     if not re.fullmatch(r"[a-zA-Z0-9_.*?\[\]!-]+", value):
         raise ValueError("the name of a service is needed, or a pattern as in shop_*")
     return value
 
 
-def _schema(pattern: str, **keywords: Any) -> WithJsonSchema:
+def _string_schema_with_pattern(pattern: str, **keywords: Any) -> WithJsonSchema:
     return WithJsonSchema({"type": "string", "pattern": pattern, **keywords})
 
 
 Duration = Annotated[
-    float, BeforeValidator(duration), _schema(r"^ *([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+$")
+    float,
+    BeforeValidator(duration),
+    _string_schema_with_pattern(r"^ *([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+$"),
 ]
-Interval = Annotated[Duration, AfterValidator(_interval)]
+Interval = Annotated[Duration, AfterValidator(_validate_interval)]
 PollInterval = Annotated[
     float | str,
-    BeforeValidator(_poll_interval),
-    _schema(rf"^ *({AUTO}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["10s"]),
+    BeforeValidator(_parse_poll_interval),
+    _string_schema_with_pattern(
+        rf"^ *({AUTO}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["10s"]
+    ),
 ]
 MaxAge = Annotated[
     float | str,
-    BeforeValidator(_max_age),
-    _schema(rf"^ *({NEVER}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["90d"]),
+    BeforeValidator(_parse_max_age),
+    _string_schema_with_pattern(
+        rf"^ *({NEVER}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["90d"]
+    ),
 ]
-Mode = Annotated[int, BeforeValidator(_mode), _schema(r"^0o?[0-7]{1,4}$", examples=["0400"])]
-Digits = Annotated[str, BeforeValidator(_digits), _schema(r"^[0-9]+$", examples=["1000"])]
-Percent = Annotated[float, BeforeValidator(_percent), _schema(r"^ *[0-9]{1,2} *% *$")]
+Mode = Annotated[
+    int,
+    BeforeValidator(_parse_file_mode),
+    _string_schema_with_pattern(r"^0o?[0-7]{1,4}$", examples=["0400"]),
+]
+Digits = Annotated[
+    str,
+    BeforeValidator(_parse_uid_or_gid),
+    _string_schema_with_pattern(r"^[0-9]+$", examples=["1000"]),
+]
+Percent = Annotated[
+    float, BeforeValidator(_parse_percentage), _string_schema_with_pattern(r"^ *[0-9]{1,2} *% *$")
+]
 Count = Annotated[int, Field(ge=1), BeforeValidator(_unquote_int)]
 InFlight = Annotated[
     int | float,
-    BeforeValidator(_in_flight),
+    BeforeValidator(_parse_service_count_or_percentage),
     WithJsonSchema(
         {
             "anyOf": [
@@ -253,21 +269,27 @@ InFlight = Annotated[
 ]
 FileTarget = Annotated[str, AfterValidator(read_target)]
 """A secret's file name in the container; unrelated to ``decide.versions.target.SecretTarget``."""
-Name = Annotated[str, AfterValidator(_name)]
-Instance = Annotated[str, AfterValidator(_instance)]
-ServiceName = Annotated[str, AfterValidator(_service)]
-ServicePattern = Annotated[str, AfterValidator(_service_pattern)]
+Name = Annotated[str, AfterValidator(_validate_secret_or_file_name)]
+Instance = Annotated[str, AfterValidator(_validate_instance_name)]
+ServiceName = Annotated[str, AfterValidator(_validate_service_name)]
+ServicePattern = Annotated[str, AfterValidator(_validate_service_pattern)]
 VaultPath = Annotated[str, AfterValidator(vault_path)]
-VaultFolder = Annotated[str, AfterValidator(_vault_folder)]
-AuthMount = Annotated[str, AfterValidator(_auth_mount)]
-Scheme = Annotated[str, AfterValidator(_scheme)]
-Role = Annotated[str, Field(min_length=1), AfterValidator(_role)]
-Policy = Annotated[str, AfterValidator(_policy)]
+VaultFolder = Annotated[str, AfterValidator(_parse_vault_folder)]
+AuthMount = Annotated[str, AfterValidator(_parse_auth_mount)]
+Scheme = Annotated[str, AfterValidator(_parse_url_scheme)]
+Role = Annotated[str, Field(min_length=1), AfterValidator(_parse_role_name)]
+Policy = Annotated[str, AfterValidator(_parse_policy_name)]
 Address = Annotated[str, AfterValidator(http_address)]
 VaultAddress = Annotated[str, AfterValidator(vault_address)]
 ProxyUrl = Annotated[str, AfterValidator(proxy_url)]
 ServerName = Annotated[str, AfterValidator(server_name)]
-DatabaseUrl = Annotated[str, AfterValidator(_database_url)]
-ProbeUrl = Annotated[str, AfterValidator(_probe_url)]
-Listen = Annotated[str, BeforeValidator(_listen)]
+DatabaseUrl = Annotated[str, AfterValidator(_validate_database_url)]
+ProbeUrl = Annotated[str, AfterValidator(_validate_probe_url)]
+Listen = Annotated[str, BeforeValidator(_parse_listen_address)]
 DockerHost = Annotated[str, AfterValidator(docker_host)]
+
+
+# Former names, which are released.
+in_folder = resolve_path_in_folder
+without_slashes = strip_outer_slashes
+is_plain_and_remote = is_plain_http_to_remote_host

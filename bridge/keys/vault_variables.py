@@ -15,7 +15,13 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.keys.locations import in_folder, proxy_url, server_name, vault_address, vault_path
+from bridge.keys.locations import (
+    proxy_url,
+    resolve_path_in_folder,
+    server_name,
+    vault_address,
+    vault_path,
+)
 from bridge.model.configuration.settings import TokenFile, VaultSettings, is_loopback
 
 _SETTINGS = {
@@ -74,7 +80,7 @@ class VaultVariables:
         tool = _choose_vault_or_bao(environ)
         names = _variable_names_read_by_tool(tool, environ)
         if tool == "vault" and _bao_reaches_the_same_server(environ):
-            names |= _bao_variables_filling_unset_settings(environ)
+            names |= _bao_variables_without_vault_counterpart(environ)
         if prefer_agent and environ.get(names.get("AGENT_ADDR", "")):
             names.pop("ADDR", None)
         return cls._from_variable_names(environ, tool, names)
@@ -112,7 +118,7 @@ class VaultVariables:
         return {key: self.environ[variable] for key, variable in variables.items() if variable}
 
     @property
-    def under_vault_names(self) -> dict[str, str]:
+    def environment_under_vault_names(self) -> dict[str, str]:
         """The environment in which each ``VAULT_`` variable has the value that counts."""
         supported_names = {f"VAULT_{name}" for names in _SUPPORTED.values() for name in names}
         others = {name: text for name, text in self.environ.items() if name not in supported_names}
@@ -180,7 +186,7 @@ _READERS: dict[str, Callable[[str], str]] = {
 
 
 def _absolute_file_path(path: str) -> str:
-    return in_folder(Path.cwd(), path)
+    return resolve_path_in_folder(Path.cwd(), path)
 
 
 def _require_utf8(text: str) -> str:
@@ -227,7 +233,7 @@ def _bao_reaches_the_same_server(environ: Mapping[str, str]) -> bool:
     return True
 
 
-def _bao_variables_filling_unset_settings(environ: Mapping[str, str]) -> dict[str, str]:
+def _bao_variables_without_vault_counterpart(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the ``BAO_`` variables that a user of ``bao`` has set beside ``VAULT_ADDR``."""
     names: dict[str, str] = {}
     for key, candidates in _SETTINGS.items():
@@ -236,7 +242,7 @@ def _bao_variables_filling_unset_settings(environ: Mapping[str, str]) -> dict[st
     return names
 
 
-def ignored_proxy(variables: VaultVariables, address: str) -> str | None:
+def warning_if_http_proxy_is_ignored(variables: VaultVariables, address: str) -> str | None:
     """Return a message if ``vault`` would reach an address through the system's HTTP proxy."""
     environ = variables.environ
     try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Self
 
 
-class WrittenInt(int):
+class IntWithYamlText(int):
     """An integer with its source text, needed because YAML parses ``0400`` as 256."""
 
     text: str
@@ -15,3 +15,7 @@ class WrittenInt(int):
         number = super().__new__(cls, value)
         number.text = text
         return number
+
+
+# Former names, which are released.
+WrittenInt = IntWithYamlText

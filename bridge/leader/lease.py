@@ -36,11 +36,11 @@ from bridge.model.cycle.leadership import (
     LEADER_LEASE_TTL,
     VAULT_ERRORS_LABEL,
     LeaderLeaseHolder,
-    lease_config_name,
+    leader_lease_config_name,
     task_has_finished,
     write_vault_errors,
 )
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import PREFIX
@@ -54,7 +54,7 @@ from bridge.runtime.processes import (
 )
 from bridge.servers.swarm import Swarm
 
-_DATA = b"the leader's lease of vault-swarm-bridge\n"
+_LEASE_CONFIG_DATA = b"the leader's lease of vault-swarm-bridge\n"
 _TRIES = 3
 
 
@@ -146,7 +146,7 @@ class LeaderLease:
         if self.lapsed:
             self._sent_at = None  # it must be taken anew, unless another bridge has it
         try:
-            return self._take() and self._was_written_within(self._ttl * 2 / 3)
+            return self._write_lease_with_retries() and self._was_written_within(self._ttl * 2 / 3)
         except SwarmError:
             if self._was_written_within(self._ttl * 2 / 3):
                 return True
@@ -165,7 +165,7 @@ class LeaderLease:
             SwarmError: No answer came.
         """
         for _ in range(_TRIES):
-            if not self._take():
+            if not self._write_lease_with_retries():
                 return False
             if self._was_written_within(self._ttl / 3):
                 return True
@@ -177,7 +177,9 @@ class LeaderLease:
         return sent_at is not None and self._clock() < sent_at + seconds
 
     def store_vault_errors(
-        self, unreadable: VaultErrors, unchecked: Mapping[str, UncheckedCause] | None = None
+        self,
+        unreadable: VaultErrors,
+        unchecked: Mapping[str, WhyCredentialIsUnchecked] | None = None,
     ) -> None:
         """Store unreadable and unchecked secrets with the lease; write at once after a change.
 
@@ -190,7 +192,7 @@ class LeaderLease:
             return
         self._report, self._me = text, holder
         if self._sent_at is not None:
-            self._take()
+            self._write_lease_with_retries()
 
     report = store_vault_errors  # released name
 
@@ -200,12 +202,12 @@ class LeaderLease:
             return
         self._sent_at = None
         with contextlib.suppress(SwarmError):
-            config = self._swarm.config(lease_config_name(self._instance))
+            config = self._swarm.config(leader_lease_config_name(self._instance))
             holder = _parse_lease_holder(config)
             if config is not None and holder and self.is_held_by(holder):
                 self._swarm.set_config_labels(config, self._labels())
 
-    def _take(self) -> bool:
+    def _write_lease_with_retries(self) -> bool:
         """Write the lease as ours; try again if another bridge wrote it in between.
 
         Raises:
@@ -215,7 +217,7 @@ class LeaderLease:
         taken = 0
         for _ in range(_TRIES):
             try:
-                return self._write()
+                return self._write_lease_once()
             except OutOfSequence:
                 continue
             except NameTaken:
@@ -229,12 +231,12 @@ class LeaderLease:
             )
         return False
 
-    def _write(self) -> bool:
+    def _write_lease_once(self) -> bool:
         """Write the lease as ours, if it is free. Raises ``OutOfSequence``, ``NameTaken``."""
         try:
             return self._write_if_free()
         except (KeyError, TypeError, ValueError, AttributeError):
-            name = lease_config_name(self._instance)
+            name = leader_lease_config_name(self._instance)
             raise SwarmUnreachable(
                 f"the Docker config {name}, the leader's lease, is not understood",
                 hint=f"look at it with `docker config inspect {name}`; it may be removed",
@@ -242,9 +244,9 @@ class LeaderLease:
 
     def _write_if_free(self) -> bool:
         sent_at = self._clock()
-        config = self._swarm.config(lease_config_name(self._instance))
+        config = self._swarm.config(leader_lease_config_name(self._instance))
         holder = _parse_lease_holder(config)
-        if config is not None and holder and not self._is_free(config, holder):
+        if config is not None and holder and not self._may_take_lease(config, holder):
             self._sent_at, self.other_holder = None, holder
             return False
         # A clean-up has removed our lease. Any bridge that had led since would have left a new one.
@@ -255,7 +257,9 @@ class LeaderLease:
         labels = self._labels() | {HOLDER_LABEL: holding.write()}
         labels |= {VAULT_ERRORS_LABEL: self._report} if self._report else {}
         if config is None:
-            self._swarm.create_config(lease_config_name(self._instance), _DATA, labels)
+            self._swarm.create_config(
+                leader_lease_config_name(self._instance), _LEASE_CONFIG_DATA, labels
+            )
         else:
             self._swarm.set_config_labels(config, labels)
         self._sent_at, self._unchanged_since, self.other_holder, self.own_holder = (
@@ -266,7 +270,7 @@ class LeaderLease:
         )
         return True
 
-    def _is_free(self, config: dict[str, Any], holder: LeaderLeaseHolder) -> bool:
+    def _may_take_lease(self, config: dict[str, Any], holder: LeaderLeaseHolder) -> bool:
         if (
             self.is_held_by(holder)
             or has_exited(holder.process)
@@ -300,7 +304,7 @@ def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:
     Raises:
         SwarmUnreachable: The swarm gives no usable answer.
     """
-    holder = _parse_lease_holder(swarm.config(lease_config_name(instance)))
+    holder = _parse_lease_holder(swarm.config(leader_lease_config_name(instance)))
     if holder is None or not holder.is_unexpired(now := time.time()):
         return holder
     exited = has_exited(holder.process)
@@ -377,7 +381,7 @@ class Leadership:
 
     keep = renew_if_due  # released name
 
-    def fence(self) -> bool:
+    def renew_before_irreversible_write(self) -> bool:
         """Renew the lease before an irreversible write; return whether it is still ours.
 
         Without an answer, the lease counts as lost.
@@ -386,6 +390,8 @@ class Leadership:
             return self.lease.renew()
         except SwarmError:
             return False
+
+    fence = renew_before_irreversible_write  # released name
 
 
 # Former names, which are released.

@@ -46,7 +46,7 @@ class StandBy:
         if not logging_in and not self._vault.has_fresh_token:
             self._thread = threading.Thread(target=self._log_in, daemon=True)
             self._thread.start()
-        if not self._refusal or not self._is_being_updated():
+        if not self._refusal or not self._is_own_service_being_updated():
             return ""
         return f"it was started with a credential that cannot be used: {self._refusal}"
 
@@ -65,7 +65,7 @@ class StandBy:
         except Exception as error:  # noqa: BLE001 - the standby must survive any error
             logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
 
-    def _is_being_updated(self) -> bool:
+    def _is_own_service_being_updated(self) -> bool:
         """Return whether the engine is updating the service that this bridge belongs to.
 
         Returns False while the swarm gives no usable answer.

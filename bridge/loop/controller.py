@@ -385,9 +385,9 @@ class Loop:
         with self.listening(), self._reconciler.watching(self._wakeup.wake):
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.let_next_cycle_wait_for_vault(inf if timeout is None else timeout / 10)
-            step = self._run_cycle_retrying_on_lost_lead(vault=True)
+            step = self._run_cycle_retrying_if_leadership_lost(vault=True)
             if apply_fields and self._request_file_field_changes(step, names):
-                step = self._run_cycle_retrying_on_lost_lead()
+                step = self._run_cycle_retrying_if_leadership_lost()
             self._ask_leader_to_read_vault(step)
             while not (
                 self._is_sync_finished(step, selection) or self._cancellation.is_stop_requested
@@ -483,7 +483,7 @@ class Loop:
         self._reconciler.swarm_cache.invalidate_all()  # the write's event may miss the next cycle
         return True
 
-    def _run_cycle_retrying_on_lost_lead(self, *, vault: bool = False) -> CycleResult:
+    def _run_cycle_retrying_if_leadership_lost(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle, and start it again if the leader's lease is lost midway.
 
         Raises ``Cancelled`` after a stop request.
@@ -505,7 +505,7 @@ class Loop:
         )
         while True:
             try:
-                step = self._run_cycle_retrying_on_lost_lead()
+                step = self._run_cycle_retrying_if_leadership_lost()
             except ELECTION_ERRORS as error:
                 if self._clock.boot() >= retry_until:
                     raise

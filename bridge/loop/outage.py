@@ -27,7 +27,7 @@ from bridge.decide.credentials.lifetimes import last_known_credential_lifetimes
 from bridge.decide.credentials.outage import (
     credential_status_in_outage,
     next_lookup_at,
-    renewals_in_outage,
+    plan_renewals_in_swarm_outage,
     versions_to_keep_alive,
 )
 from bridge.decide.credentials.remembered_expiry import remembered_expiry
@@ -139,7 +139,7 @@ class OutageLeaseRenewer:
         # The lookup comes right before the renewal: it shows whether a leader has shortened it.
         self._read_role(version)
         self._look_up_lease(version)
-        chains = renewals_in_outage(version, self._build_decision_context()).chains
+        chains = plan_renewals_in_swarm_outage(version, self._build_decision_context()).chains
         for (action,) in chains:
             if isinstance(action, TendGeneration) and not self._writes.blocks(action):
                 self._attempt_and_log_renewal(action, partial(self._send_renewal, action, version))

@@ -105,7 +105,7 @@ class Reconciler:
         self._auditor = Auditor(
             audit,
             RecordAuthor(self._desired.instance, this_host()),
-            write_head=self._store_end_of_evidence_chain,
+            write_head=self._store_last_audit_record_position,
             signer=wiring.vault.transit if audit and audit.transit else None,
             log=log,
             clock=clock,
@@ -130,7 +130,7 @@ class Reconciler:
             CacheInvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
             instance=self._desired.instance,
             look=self._observer.swarm.recent_or_new_full_read,
-            fence=wiring.lead.fence,
+            fence=wiring.lead.renew_before_irreversible_write,
             whole=wiring.cancellation.with_grace_period,
             tell=self._record_outcome,
             clock=clock.boot,
@@ -203,7 +203,7 @@ class Reconciler:
         self._observer.pause()
         self._requests.pause()
         if self.outages.must_standby_read_swarm or self._wiring.swarm.silent_since is not None:
-            self._clear_cache_if_swarm_is_silent()
+            self._clear_cache_if_docker_did_not_answer()
             self.outages.record_read(LastRead(swarm=self._observer.swarm.read_changes()))
         else:
             self.outages.record_success()
@@ -251,13 +251,13 @@ class Reconciler:
     def _plan_from_full_read(self) -> PlannedCycle:
         world, resolved = self._observer.observe(vault=True)
         self._planning.clear_cache()
-        if self._other_bridge_keeps_alias_values():
+        if self._does_another_bridge_keep_alias_values():
             # Otherwise a command would forecast a new credential for each value that it lacks.
             values = frozenset(version.docker_name for version in world.swarm.versions)
             self._memory = replace(self._memory, values=values)
         return self._planning.decide(resolved, world, self._memory)
 
-    def _other_bridge_keeps_alias_values(self) -> bool:
+    def _does_another_bridge_keep_alias_values(self) -> bool:
         """Return whether another bridge leads, and so has the values for new aliases in memory.
 
         Vault returns some credentials only once, when it issues them, so only the leader has their
@@ -301,7 +301,7 @@ class Reconciler:
         """
         leads = self.try_to_lead()
         self._adjust_for_clock_jump()
-        self._clear_cache_if_swarm_is_silent()
+        self._clear_cache_if_docker_did_not_answer()
         world, resolved = self._observer.observe(vault=vault)
         decide_by, self._decide_by = self._decide_by, None
         if leads and decide_by is not None:
@@ -380,7 +380,7 @@ class Reconciler:
         cycle may come much later. If no service uses the version, somebody who removes unused
         Docker secrets could remove it before then. Only a copy could then restore its labels.
         """
-        if any(map(_did_issue_or_quarantine, outcomes)) and not self._must_not_act():
+        if any(map(_did_issue_credential_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
                 self._applier.update_label_copies(
                     self._observer.swarm.read_changes(), self._must_not_act
@@ -397,7 +397,7 @@ class Reconciler:
             LastRead(swarm=world.swarm, retired=retired, generations=world.vault.generations)
         )
 
-    def _clear_cache_if_swarm_is_silent(self) -> None:
+    def _clear_cache_if_docker_did_not_answer(self) -> None:
         """Make the next read cover the whole swarm if the latest call to Docker got no answer.
 
         A read of only the changed objects may send no request at all, and would hide the outage.
@@ -417,7 +417,7 @@ class Reconciler:
 
         return self._requests.answer(world.swarm, read_swarm, fresh=fresh)
 
-    def _store_end_of_evidence_chain(self, labels: dict[str, str]) -> None:
+    def _store_last_audit_record_position(self, labels: dict[str, str]) -> None:
         """Note the latest audit record in the state config, even during a shutdown.
 
         Each audit record links to the record before it. Without this note, the next leader would
@@ -485,7 +485,7 @@ class Reconciler:
         self._planning.clear_cache()
 
 
-def _did_issue_or_quarantine(outcome: Outcome) -> bool:
+def _did_issue_credential_or_quarantine(outcome: Outcome) -> bool:
     """Return whether an action has stored a new credential, or has set a version aside."""
     action = outcome.action
     quarantines = isinstance(action, Annotate) and action.quarantine_count > 0

@@ -41,7 +41,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
-from bridge.observe.vault.requests import RequestWatcher, read_kv_version_metadata
+from bridge.observe.vault.requests import RequestPathWatcher, read_kv_version_metadata
 from bridge.operate.from_vault import LabelChanges, OperatorForVaultRequests, RequestOrigin
 from bridge.operate.requests import NoSuchSecret, ReasonTooLong, RequestRefused
 from bridge.runtime.logs import Log
@@ -76,12 +76,12 @@ class VaultRequestHandler:
         self._clock = clock
         self._log = log
         self._path: KvPath | None = None
-        self._watcher: RequestWatcher | None = None
+        self._watcher: RequestPathWatcher | None = None
         vault = configuration.settings.vault
         if vault.requests:
             request_path = vault.requests.path(self._desired.instance)
             self._path = KvPath(vault.namespace, vault.requests.mount, request_path)
-            self._watcher = RequestWatcher(
+            self._watcher = RequestPathWatcher(
                 self._path,
                 self._vault,
                 lambda: self._vault.for_thread(wiring.cancellation.for_background_thread()),
@@ -205,10 +205,10 @@ class VaultRequestHandler:
                 at=timestamp(self._clock()),
             )
         else:
-            answer, changes = self._answer_request_in_version(path, document, numbers[0], view)
+            answer, changes = self._answer_request_in_kv_version(path, document, numbers[0], view)
         return log.with_answer(answer, document.path_created) if answer else log, changes
 
-    def _answer_request_in_version(
+    def _answer_request_in_kv_version(
         self, path: KvPath, document: KvDocument, number: int, view: SwarmView
     ) -> tuple[RequestAnswer | None, LabelChanges]:
         """Carry out the request that an operator wrote as version ``number`` of a KV path.

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
-from bridge.decide.credentials.lifetimes import former_roles
+from bridge.decide.credentials.lifetimes import former_roles_to_read
 from bridge.decide.inputs.resolve import ResolvedConfiguration, resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.next_cycle.first_read import seconds_to_wait_for_unread_paths
@@ -104,7 +104,7 @@ class Observer:
 
     def wait_for_vault(self, seconds: float) -> None:
         """Wait until every path was read once, for at most ``seconds``."""
-        self._watcher.wait_for_all(seconds, self._stopping)
+        self._watcher.wait_until_all_paths_are_read(seconds, self._stopping)
 
     def pause(self) -> None:
         """Stop polling Vault and running ``verify`` probes, because another bridge leads.
@@ -177,10 +177,12 @@ class Observer:
         view, resolved = self._update_watched_sources(World(view, swarm))
         now = self._clock()
         if answers_trigger:
-            sources = self._watcher.take_triggered()
+            sources = self._watcher.take_sources_read_for_trigger()
             self._lookups.forget(v.id for v in swarm.versions if v.identity.source in sources)
         if self._watcher.take_lookups_requested() or now >= self._lookups_due:
-            pause = self._watcher.lookup_period(REQUESTS_PER_LOOKUP * len(self._generations))
+            pause = self._watcher.reserve_lookups_and_get_period(
+                REQUESTS_PER_LOOKUP * len(self._generations)
+            )
             self._lookups.drop_stale_answers(self._max_rps * pause * LOOKUP_SHARE_OF_RPS)
             self._lookups_due = now + pause
         self._lookups.look_up_missing(swarm, view, self._clock, self._keep_leadership)
@@ -267,7 +269,7 @@ class Observer:
             The view of Vault, and the configuration with trees and labels expanded into secrets.
         """
         view, resolved = world.vault, resolve_trees_and_labels(self._configured, world)
-        roles = former_roles(resolved.desired, world.swarm, self._namespace)
+        roles = former_roles_to_read(resolved.desired, world.swarm, self._namespace)
         roles_changed = roles != self._former_roles
         self._former_roles = roles
         if self._configured.trees or roles_changed:

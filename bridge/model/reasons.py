@@ -540,16 +540,16 @@ class Reason(StrEnum):
     )
 
 
-def _reasons_in(*families: ReasonFamily) -> frozenset[Reason]:
+def _reasons_in_families(*families: ReasonFamily) -> frozenset[Reason]:
     return frozenset(reason for reason in Reason if reason.family in families)
 
 
 # As sets, these also match the text of a stored reason, which may be from a newer release.
-VAULT_UNAVAILABLE = _reasons_in(ReasonFamily.VAULT_AWAY)
-UNREACHABLE = _reasons_in(ReasonFamily.VAULT_AWAY, ReasonFamily.DB_AWAY)
+VAULT_UNAVAILABLE = _reasons_in_families(ReasonFamily.VAULT_AWAY)
+UNREACHABLE = _reasons_in_families(ReasonFamily.VAULT_AWAY, ReasonFamily.DB_AWAY)
 # Vault no longer has or grants something, as after a restore.
-GONE_FROM_VAULT = _reasons_in(ReasonFamily.MISSING) | {Reason.PERMISSION_DENIED}
-NOT_CONFIGURED = _reasons_in(ReasonFamily.UNMAPPED)
+GONE_FROM_VAULT = _reasons_in_families(ReasonFamily.MISSING) | {Reason.PERMISSION_DENIED}
+NOT_CONFIGURED = _reasons_in_families(ReasonFamily.UNMAPPED)
 NO_ALERT_REASONS = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
 
 ROTATION_DELAY_REASONS = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_ENDING))

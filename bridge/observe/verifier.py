@@ -18,7 +18,7 @@ from bridge.servers.probe_attempt import ProbeAttempt
 MAX_PARALLEL_ATTEMPTS = 8
 """Most attempts at the same time."""
 
-LEEWAY = 5.0
+TIMEOUT_MARGIN_SECONDS = 5.0
 """Seconds after its timeout at which an attempt counts as failed, even if it still runs."""
 
 
@@ -108,7 +108,10 @@ class Verifier:
             return
         probe = verification.probe
         progress.attempt = attempt = ProbeAttempt(probe, verification.service)
-        progress.due, progress.deadline = now + probe.interval, now + probe.timeout + LEEWAY
+        progress.due, progress.deadline = (
+            now + probe.interval,
+            now + probe.timeout + TIMEOUT_MARGIN_SECONDS,
+        )
         name, arguments = f"verify {verification.service}", (verification, attempt)
         threading.Thread(target=self._run_attempt, args=arguments, name=name, daemon=True).start()
 

@@ -162,7 +162,9 @@ def compare_with_vault(
     order = sorted(
         hand_made, key=lambda docker_secret: -len(view.services_by_secret.get(docker_secret.id, ()))
     )
-    matches = _match_versions(secret, order, (current, versions), servers, mirrored)
+    matches = _match_hand_made_secrets_to_versions(
+        secret, order, (current, versions), servers, mirrored
+    )
     return tuple(
         HandMadeComparison(
             docker=docker_secret,
@@ -186,7 +188,7 @@ def _comparison_for_alias(docker: DockerSecret, view: SwarmView) -> HandMadeComp
     )
 
 
-def _match_versions(
+def _match_hand_made_secrets_to_versions(
     secret: DesiredSecret,
     hand_made: Iterable[DockerSecret],
     versions: tuple[Identity, Iterable[Identity]],

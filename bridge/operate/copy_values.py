@@ -24,10 +24,14 @@ from bridge.operate.adopt import CannotAdopt
 from bridge.operate.locate import ValueInUse
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import CheckAndSetFailed, KvDocumentStore, mount_of
+from bridge.servers.vault.documents import (
+    CheckAndSetFailed,
+    KvDocumentStore,
+    mount_and_engine_type_of,
+)
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import data_of
-from bridge.sources.kv.expiry import scheduled_deletion
+from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
 from bridge.sources.kv.metadata import parse_kv_metadata
 
 
@@ -72,7 +76,7 @@ class _FieldToCopy:
 
 def require_kv2(vault: Vault, source: Source) -> None:
     """Raise ``CannotAdopt`` unless the mount is known to be KV v2; version 1 ignores ``cas``."""
-    mount, engine = mount_of(vault.session, f"{source.mount}/{source.place}")
+    mount, engine = mount_and_engine_type_of(vault.session, f"{source.mount}/{source.place}")
     if (mount, engine) == (source.mount, "kv2"):
         return
     if engine in ("kv1", "generic"):
@@ -98,7 +102,7 @@ def auto_deletion_warning(vault: Vault, source: Source, now: float) -> str | Non
     """Return a warning if Vault will delete a path's value by itself; None if that is unknown."""
     with suppress(VaultError, HttpError, *PARSE_ERRORS):
         if metadata := KvDocumentStore(vault.session, source.mount).metadata(source.place):
-            return scheduled_deletion(source, parse_kv_metadata(metadata), now)
+            return warning_if_deletion_is_scheduled(source, parse_kv_metadata(metadata), now)
         # In a dry run there is no version yet, so only the mount's settings show it.
         settings = data_of(vault.session.read(f"{quote(source.mount)}/config"))
         if (lifetime := settings["delete_version_after"]) != "0s":
@@ -168,10 +172,10 @@ class SwarmToVaultCopier:
 
     def _read_field(self, value: ValueInUse) -> _FieldToCopy:
         field = _FieldToCopy(value)
-        data = self._candidate_equal_to_docker_secret(value, self.read_here(value))
+        data = self._first_value_equal_to_docker_secret(value, self.read_here(value))
         if data is None:
             field.needs_archive = bool(value.files)
-            data = self._candidate_equal_to_docker_secret(
+            data = self._first_value_equal_to_docker_secret(
                 value, [self.archived.get(value.docker.id)]
             )
         if data is None:
@@ -193,9 +197,9 @@ class SwarmToVaultCopier:
     ) -> CopyOutcome:
         with suppress(ContentRefused):
             stored = render(fields or {}, value.content)
-            if self._candidate_equal_to_docker_secret(value, [stored]):
+            if self._first_value_equal_to_docker_secret(value, [stored]):
                 return CopyOutcome(value, CopyResult.PRESENT)
-            if self._candidate_equal_to_docker_secret(value, newline_variants(stored)):
+            if self._first_value_equal_to_docker_secret(value, newline_variants(stored)):
                 message = (
                     f"{value.secret.source} exists already, and differs only in a trailing newline."
                     f" {self._trailing_newline_hint(value, fields or {})}"
@@ -208,11 +212,11 @@ class SwarmToVaultCopier:
     def _trailing_newline_hint(self, value: ValueInUse, fields: dict[str, object]) -> str:
         for setting in TrailingNewline:
             content = replace(value.content, trailing_newline=setting)
-            if self._candidate_equal_to_docker_secret(value, [render(fields, content)]):
+            if self._first_value_equal_to_docker_secret(value, [render(fields, content)]):
                 return f"Give the entry `trailing_newline: {setting.value}`"
         return "No `trailing_newline` makes them equal, so give the entry another `path`"
 
-    def _candidate_equal_to_docker_secret(
+    def _first_value_equal_to_docker_secret(
         self, value: ValueInUse, candidates: Iterable[Concealed | None]
     ) -> Concealed | None:
         for data in candidates:

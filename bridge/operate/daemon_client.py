@@ -14,14 +14,20 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from bridge import __version__
-from bridge.decide.credentials.lifetimes import former_roles
+from bridge.decide.credentials.lifetimes import former_roles_to_read
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.health.endpoint import query_vault_snapshot
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.snapshot import Snapshot, read_memory, read_view, write_memory, write_view
+from bridge.model.cycle.snapshot import (
+    Snapshot,
+    read_memory,
+    read_vault_view,
+    write_memory,
+    write_vault_view,
+)
 from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import read_source, source_label
@@ -69,7 +75,7 @@ def snapshot_for_command(
         return None
     return {
         **_snapshot_compatibility_fields(settings),
-        "view": write_view(view),
+        "view": write_vault_view(view),
         "memory": write_memory(loop.memory),
     }
 
@@ -168,13 +174,15 @@ def _fetch_snapshot(
     ):
         return None
     try:
-        view = read_view(answer["view"])
+        view = read_vault_view(answer["view"])
         memory = read_memory(answer["memory"])
     except (AttributeError, KeyError, ValueError, TypeError):
         return None
     if not any(source in view.paths for source in sources):
         return None
-    return _with_missing_sources(Snapshot(view, memory=memory), sources, settings, read_vault)
+    return _with_missing_sources_from_vault(
+        Snapshot(view, memory=memory), sources, settings, read_vault
+    )
 
 
 def _snapshot_for_configuration(
@@ -183,9 +191,9 @@ def _snapshot_for_configuration(
     """Return the part of a snapshot that the configuration needs, including paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
     desired = resolve_trees_and_labels(desired, World(snapshot.view, swarm)).desired
-    roles = former_roles(desired, swarm, settings.namespace)
+    roles = former_roles_to_read(desired, swarm, settings.namespace)
     sources = desired.sources + roles
-    completed = _with_missing_sources(snapshot, sources, settings, read_vault)
+    completed = _with_missing_sources_from_vault(snapshot, sources, settings, read_vault)
     if completed is None:
         return None
     return replace(
@@ -194,7 +202,7 @@ def _snapshot_for_configuration(
     )
 
 
-def _with_missing_sources(
+def _with_missing_sources_from_vault(
     snapshot: Snapshot,
     sources: Sequence[Source],
     settings: VaultSettings,

@@ -93,7 +93,7 @@ def wait_for_request(
         resolved = resolve_trees_and_labels(desired, world)
         plan = decide(resolved, world, memory, now)
         show(CycleReport(at=now, took=0.0, world=world, plan=plan))
-        waiting = wait.remaining(request, plan, view, now)
+        waiting = wait.remaining_work(request, plan, view, now)
         waiting = waiting or _pending_work_for_missing_version(
             expected, desired.instance, view, plan, holder
         )
@@ -187,7 +187,7 @@ class _CommandWaitState:
         self._afresh = afresh and any(secret.leased for secret in named)
         self._busy_at, self._led_at = since, float("-inf")
 
-    def remaining(
+    def remaining_work(
         self, request: OperatorRequest | None, plan: Plan, view: SwarmView, now: float
     ) -> PendingWork | None:
         """Return the work that is still awaited; None once there is none."""

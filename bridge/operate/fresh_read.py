@@ -23,7 +23,7 @@ from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Source
-from bridge.operate.unchanged_writes import mark_if_value_is_unchanged
+from bridge.operate.unchanged_writes import mark_if_writes_repeat_current_value
 from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -108,7 +108,7 @@ def answer_requests_to_read_vault(
             answer = read_vault_paths_of_secrets(desired, question.secrets, read_unless_hung, clock)
             if vault:
                 servers = vault, swarm
-                answer = mark_if_value_is_unchanged(
+                answer = mark_if_writes_repeat_current_value(
                     answer, question.secrets, desired, world.swarm, servers
                 )
             put = {label: replace(question, answer=answer).write()}

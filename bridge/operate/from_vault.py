@@ -69,7 +69,9 @@ class OperatorForVaultRequests(Operator):
         origin: RequestOrigin,
         clock: Callable[[], float],
     ) -> None:
-        super().__init__(swarm, desired, by=origin.by, clock=clock, read_vault=self._read_paths)
+        super().__init__(
+            swarm, desired, by=origin.by, clock=clock, read_vault=self._read_vault_paths
+        )
         self._view = view
         self._origin = origin
         self._only_version: int | None = None
@@ -110,7 +112,7 @@ class OperatorForVaultRequests(Operator):
 
     # --- the version that an approval reaches ----------------------------------------------------
 
-    def _read_paths(self, secrets: Sequence[str]) -> VaultReadAnswer:
+    def _read_vault_paths(self, secrets: Sequence[str]) -> VaultReadAnswer:
         desired = resolve_without_vault(self._desired, self._view)
         return read_vault_paths_of_secrets(
             desired, secrets, self._origin.read_versions, self._clock

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from bridge.model.configuration.desired import Content, Decode, Desired, DesiredSecret, Format
 from bridge.model.configuration.hand_made_names import (
     belongs_to_other_entry,
-    entry_names_by_hand_made_name,
-    match_name,
+    match_hand_made_name,
+    secret_names_by_hand_made_name,
 )
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import mount_path_of
@@ -61,7 +61,7 @@ def values_in_use(
     desired: Desired, view: SwarmView, node_names: Mapping[str, str], this_node: str, namespace: str
 ) -> Iterator[ValueInUse]:
     """Yield each file of the KV entries for which a service has a hand-made Docker secret."""
-    owners = entry_names_by_hand_made_name(desired.secrets)
+    owners = secret_names_by_hand_made_name(desired.secrets)
     for secret in desired.secrets:
         if secret.kind != "kv":
             continue
@@ -95,7 +95,7 @@ def hand_made_secrets_in_use(
     """Return the hand-made Docker secrets that services have for a file, the newest first."""
     in_use = []
     for docker in view.hand_made_versions(secret):
-        match = match_name(secret, docker.name)
+        match = match_hand_made_name(secret, docker.name)
         if match and match.file == file and docker.id in view.services_by_secret:
             in_use.append(docker)
     return sorted(in_use, key=_version_sort_key, reverse=True)

@@ -14,7 +14,7 @@ from bridge.model.stored.vault_reads import VaultReadAnswer
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.operate.fresh_read import ask_leader_to_read_vault, read_vault_paths_of_secrets
-from bridge.operate.unchanged_writes import mark_if_value_is_unchanged
+from bridge.operate.unchanged_writes import mark_if_writes_repeat_current_value
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -34,5 +34,5 @@ def read_vault_via_leader_or_directly(
         fresh = read_vault_paths_of_secrets(
             desired, secrets, partial(read_kv_version_metadata, vault), clock
         )
-        return mark_if_value_is_unchanged(fresh, secrets, desired, view, (vault, swarm))
+        return mark_if_writes_repeat_current_value(fresh, secrets, desired, view, (vault, swarm))
     return VaultReadAnswer(error="no bridge is running")

@@ -21,7 +21,7 @@ from bridge.decide.commands.requested_version import (
     with_latest_vault_deletions,
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
-from bridge.decide.inputs.trees import tree_of
+from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.approvals import merge_with_earlier_approval
 from bridge.decide.versions.command_messages import (
     command_warnings,
@@ -67,7 +67,7 @@ from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused as RequestRefused  # noqa: PLC0414 - a released path
 from bridge.operate.rollback import (
     choose_rollback_target,
-    uncertain_target_error,
+    target_may_be_revoked_error,
     with_alternative_rollback_target,
 )
 from bridge.runtime.clock import Clock
@@ -157,7 +157,7 @@ class Operator:
             return f"{name or 'Everything'} is already {paused}; {resume_command} lifts the pause."
         reason = _validated_reason_text(shortened(why, MAX_REASON_LENGTH), self._spelling)
         pause = Pause(timestamp(self._clock()), reason, self._by)
-        warnings = self._write_labels_pausing_if_state_lost(
+        warnings = self._write_labels_and_pause_all_if_state_lost(
             view, {pause_label(name): pause.write()}, [resumed_label(name)]
         )
         cut = (
@@ -190,7 +190,7 @@ class Operator:
             f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
             for n in effect.released
         }
-        if view.has_lost_state(self._desired.instance):
+        if view.has_lost_state_config(self._desired.instance):
             put |= _LOST_AUDIT_HEAD
         self._write_state_labels(
             put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)]
@@ -233,7 +233,7 @@ class Operator:
             for name, adopts in found.items()
         }
         put = {f"{REQUEST_PREFIX}{name}": request.write() for name, request in requests.items()}
-        warnings = self._write_labels_pausing_if_state_lost(self._read_swarm(), put)
+        warnings = self._write_labels_and_pause_all_if_state_lost(self._read_swarm(), put)
         effect = "No service is restarted, so keep the present values valid."
         if restarts:
             effect = f"That restarts {', '.join(sorted(restarts))}. Keep the present values valid."
@@ -278,8 +278,8 @@ class Operator:
                 raise RequestRefused(refusal.message, hint=hint) from None
             raise
         if is_unchecked and to is None:
-            if target.declared_unused and self._read_vault:
-                raise uncertain_target_error(
+            if target.declared_unused_at and self._read_vault:
+                raise target_may_be_revoked_error(
                     target, versions, pending, _vault_not_read_message(name, fresh)
                 )
             request = with_alternative_rollback_target(request, versions, pending)
@@ -329,7 +329,9 @@ class Operator:
             f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
             for n in by_secret
         }
-        return self._format_reply(*lines, *self._write_labels_pausing_if_state_lost(view, put))
+        return self._format_reply(
+            *lines, *self._write_labels_and_pause_all_if_state_lost(view, put)
+        )
 
     def _effect_of_retry(
         self, name: str, versions: Sequence[SecretVersion], view: SwarmView
@@ -370,7 +372,7 @@ class Operator:
             raise RequestRefused(
                 message, hint=f"run {self._spelling.resume(name, view.pauses)} first"
             )
-        if first and view.has_lost_state(self._desired.instance):
+        if first and view.has_lost_state_config(self._desired.instance):
             message = "the state config is gone: nothing would replace the revoked credential"
             raise RequestRefused(message, hint="run `vault-bridge resume` first")
         newest = versions[0].identity.version if versions else 0
@@ -462,7 +464,7 @@ class Operator:
                 name, view, unchecked, outside_windows=outside_windows
             )
         put = {f"{APPROVED}{n}": approval.write() for n, approval in approvals.items()}
-        warnings = self._write_labels_pausing_if_state_lost(view, put)
+        warnings = self._write_labels_and_pause_all_if_state_lost(view, put)
         lines = [
             _approval_message(n, approval, view, self._spelling)
             for n, approval in approvals.items()
@@ -552,7 +554,7 @@ class Operator:
         subject = names[0] if len(names) == 1 else f"{len(names)} secrets"
         return [f"{_vault_not_read_message(subject, fresh)}: {effect}."]
 
-    def expect_latest_writes(self, name: str) -> list[str]:
+    def add_latest_vault_writes_to_wait_for(self, name: str) -> list[str]:
         """Let ``--wait`` await what Vault has now; return the warnings to print."""
         is_leased = any(secret.name == name and secret.leased for secret in self._desired.secrets)
         if is_leased or any(each.is_named for each in self.expected):
@@ -571,6 +573,8 @@ class Operator:
                     )
                 )
         return self._unread_path_warnings(name, view, fresh, "a newer write there is not awaited")
+
+    expect_latest_writes = add_latest_vault_writes_to_wait_for  # released name
 
     def forget(self, name: str, why: str) -> str:
         """Release a secret that is no longer in the configuration.
@@ -680,11 +684,11 @@ class Operator:
         put = {
             f"{REQUEST_PREFIX}{name}": merge_with_pending(request, view.wishes.get(name)).write()
         }
-        warnings = self._write_labels_pausing_if_state_lost(view, put)
+        warnings = self._write_labels_and_pause_all_if_state_lost(view, put)
         effects = command_warnings(name, request, versions, view, spelling=self._spelling)
         return self._format_reply(message, *effects, *warnings)
 
-    def _write_labels_pausing_if_state_lost(
+    def _write_labels_and_pause_all_if_state_lost(
         self, view: SwarmView, put: dict[str, str], drop: list[str] | None = None
     ) -> tuple[str, ...]:
         """Write the labels of any command but ``resume``; return the warnings to print.
@@ -692,7 +696,7 @@ class Operator:
         The write creates a lost state config again. That ends ``StateLost``, so a pause of all
         secrets takes its place: nobody knows which of them were paused.
         """
-        if not view.has_lost_state(self._desired.instance):
+        if not view.has_lost_state_config(self._desired.instance):
             self._write_state_labels(put, drop)
             return ()
         # It is dated before the request, since only a later rollback overrides a pause.
@@ -765,7 +769,7 @@ def _effects_of_forget(
     """Yield sentences on what `forget` will do, and on what it leaves to the operator."""
     yield f"The versions of {name} will be removed once nothing refers to them."
     source = versions[0].identity.source
-    tree = tree_of(name, source, desired.trees)
+    tree = tree_that_provides_secret(name, source, desired.trees)
     if tree and tree.mirror_all:
         yield f"Its tree has `mirror: always`, so this lapses if Vault still lists {source}."
     if aliases := sorted(alias.name for alias in view.aliases_of(desired.instance, name)):

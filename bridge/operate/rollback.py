@@ -50,7 +50,10 @@ def choose_rollback_target(
 
     target = _require_usable_rollback_target(request, name, versions)
     if target.deletion and to is None:
-        raise RequestRefused(_deletion_message(target), hint=_hint_after_deletion(target, versions))
+        raise RequestRefused(
+            _deleted_version_message(target),
+            hint=_rollback_hint_for_deleted_version(target, versions),
+        )
     if target.deletion:
         request = replace(request, deletion=target.deletion.value)
     return request, target
@@ -70,7 +73,7 @@ def with_alternative_rollback_target(
     return replace(request, newest_known=newest.docker_name, target_if_newer=target.docker_name)
 
 
-def uncertain_target_error(
+def target_may_be_revoked_error(
     target: SecretVersion,
     versions: Sequence[SecretVersion],
     pending: OperatorRequest | None,
@@ -151,17 +154,21 @@ def _rollback_target(
     return target
 
 
-def _deletion_message(version: SecretVersion) -> str:
+def _deleted_version_message(version: SecretVersion) -> str:
     if version.deletion == Deletion.DESTROYED:
         return destroyed_version_message(version)
     return f"{version.name.with_version_word()} is deleted in Vault, and no earlier one is usable"
 
 
-def _hint_after_deletion(deleted: SecretVersion, versions: Sequence[SecretVersion]) -> str:
+def _rollback_hint_for_deleted_version(
+    deleted: SecretVersion, versions: Sequence[SecretVersion]
+) -> str:
     """Name an earlier version if there is one: the deleted one may have leaked."""
     facts = VersionFacts(is_directly_previous=True)
     older = rollback_targets(versions, deleted, HandoutPurpose.COMMAND, lambda _: facts)
-    earlier = [version for version in older if version.declared_unused and not version.has_failed]
+    earlier = [
+        version for version in older if version.declared_unused_at and not version.has_failed
+    ]
     if not earlier:
         return hint_to_force_rollback(deleted)
     number = earlier[0].identity.version

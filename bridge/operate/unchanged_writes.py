@@ -24,7 +24,7 @@ from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
 
-def mark_if_value_is_unchanged(
+def mark_if_writes_repeat_current_value(
     fresh: VaultReadAnswer,
     names: Sequence[str],
     desired: Desired,

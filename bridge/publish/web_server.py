@@ -61,7 +61,9 @@ class _ConnectionSlots:
         self._open: dict[_Connection, asyncio.BaseTransport] = {}
         self._limit = MAX_OPEN_CONNECTIONS
 
-    def take(self, connection: _Connection, transport: asyncio.BaseTransport) -> None:
+    def register_and_evict_oldest_if_full(
+        self, connection: _Connection, transport: asyncio.BaseTransport
+    ) -> None:
         """Register a new connection, and evict the oldest one if all slots are taken."""
         self._open[connection] = transport
         while len(self._open) > self._limit:
@@ -96,7 +98,7 @@ class _Connection(H11Protocol):
         self._handshake: asyncio.Task[None] | None = None
         loop = asyncio.get_running_loop()
         self._deadline = loop.call_later(CONNECTION_TIMEOUT, self.slots.abort, self)
-        self.slots.take(self, transport)
+        self.slots.register_and_evict_oldest_if_full(self, transport)
         if self.secure is None:
             self._start_http_protocol(transport)
         elif not transport.is_closing():
@@ -243,7 +245,7 @@ class WebServer:
         answer = self._route(
             method, scope["path"], scope["query_string"].decode("latin-1"), request_headers
         )
-        answer = _compressed(answer, request_headers)
+        answer = _gzip_response_if_accepted(answer, request_headers)
         headers = [
             ("content-type", answer.content_type),
             ("content-length", str(len(answer.body))),
@@ -271,7 +273,7 @@ class WebServer:
             return HttpResponse.of_text("this page cannot be made, the log has the place", 500)
 
 
-def _compressed(answer: HttpResponse, headers: Mapping[str, str]) -> HttpResponse:
+def _gzip_response_if_accepted(answer: HttpResponse, headers: Mapping[str, str]) -> HttpResponse:
     """Compress a long text response if the client accepts gzip; pages are very repetitive."""
     accepts_gzip = "gzip" in headers.get("accept-encoding", "")
     is_text = answer.content_type.startswith(("text/", "application/json"))

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.rollout.binding.rollback import steps_to_undo_rollback
-from bridge.decide.services.unstarted import reason_for_task_start_error, steps_for_error
+from bridge.decide.services.unstarted import reason_for_task_start_error, steps_for_scheduler_error
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.spelling import RequestChannel
@@ -110,7 +110,7 @@ def reason_of(service: Service, error: str) -> tuple[Reason, str]:
     """Return the reason and the remedy for the error of a task that did not start."""
     reason = reason_for_task_start_error(error)
     return reason, format_steps(
-        steps_for_error(service, error) or USUAL_STEPS[reason], service=service.name
+        steps_for_scheduler_error(service, error) or USUAL_STEPS[reason], service=service.name
     )
 
 

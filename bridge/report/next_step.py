@@ -8,7 +8,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.status.advice import advice_for_unchecked_credential, advice_steps_for
-from bridge.model.advice.sentences import format_steps, operator_sentence, sentences_with_then_or
+from bridge.model.advice.sentences import (
+    format_steps,
+    sentences_with_then_or,
+    step_sentence_with_command,
+)
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.text.times import timestamp
@@ -29,7 +33,7 @@ def next_step(
         cause: The reason to give steps for; by default the root cause of the secret's state.
     """
     sentences = step_sentences(condition, name=name, service=service, cause=cause)
-    return with_deadline(". ".join(sentences), condition)
+    return with_credential_expiry_sentence(". ".join(sentences), condition)
 
 
 def step_sentences(
@@ -44,7 +48,7 @@ def step_sentences(
         service = sole_affected_service(condition, cause or condition.root_reason)
     steps = advice_steps_for(condition, cause, service=service)
     return sentences_with_then_or(
-        steps, lambda step: operator_sentence(step, name or condition.name, service)
+        steps, lambda step: step_sentence_with_command(step, name or condition.name, service)
     )
 
 
@@ -79,7 +83,7 @@ def sole_affected_service(condition: Condition, cause: Reason) -> str:
     return names[0] if len(names) == 1 else ""
 
 
-def with_deadline(step: str, condition: Condition) -> str:
+def with_credential_expiry_sentence(step: str, condition: Condition) -> str:
     """Append a sentence on the expiry of the credential in use to the advice in ``step``.
 
     The sentence says when the credential expires, or that it is invalid already. Nothing is

@@ -123,9 +123,11 @@ class Cancellation:
 
     unfinished = has_abandoned_write  # released name
 
-    def abandon_write(self) -> None:
+    def record_abandoned_write(self) -> None:
         """Record that a write was abandoned, and may still take effect."""
         self._state.unfinished = True
+
+    abandon_write = record_abandoned_write  # released name
 
     @contextlib.contextmanager
     def grace(self, seconds: float = GRACE) -> Generator[None]:
@@ -157,7 +159,7 @@ class Cancellation:
             Cancelled: A stop was requested and any grace period has passed, or the lease is lost
                 outside a grace period.
         """
-        left = self._seconds_left()
+        left = self._seconds_until_cancellation()
         if left is not None and left <= 0:
             raise Cancelled("it was asked to stop")
         if not self._state.graces and self._lost():
@@ -171,7 +173,7 @@ class Cancellation:
         deadline = self._clock() + seconds
         with self._mailbox_woken_by_cancel() as answers:
             while (left := deadline - self._clock()) > 0:
-                self._next_answer(answers, min(left, LEASE_CHECK_INTERVAL))
+                self._wait_for_result(answers, min(left, LEASE_CHECK_INTERVAL))
                 self.raise_if_cancelled()
 
     def run(self, call: Callable[[], _T], *, write: bool = False) -> _T:
@@ -202,7 +204,7 @@ class Cancellation:
             self.grace() if write else contextlib.nullcontext(),
         ):
             threading.Thread(target=work, daemon=True).start()
-            while (answer := self._next_answer(answers, LEASE_CHECK_INTERVAL)) is None:
+            while (answer := self._wait_for_result(answers, LEASE_CHECK_INTERVAL)) is None:
                 try:
                     self.raise_if_cancelled()
                 except Cancelled:
@@ -212,7 +214,7 @@ class Cancellation:
             answer()
             return results[0]
 
-    def _seconds_left(self) -> float | None:
+    def _seconds_until_cancellation(self) -> float | None:
         """Return the seconds until cancellation; None if no stop was requested."""
         at = self._state.at
         if at is None:
@@ -231,9 +233,9 @@ class Cancellation:
         finally:
             self._state.waiting.remove(answers)
 
-    def _next_answer(self, answers: Mailbox[_Result | None], seconds: float) -> _Result | None:
+    def _wait_for_result(self, answers: Mailbox[_Result | None], seconds: float) -> _Result | None:
         """Wait for an answer; return None when it is time to check for cancellation."""
-        left = self._seconds_left()
+        left = self._seconds_until_cancellation()
         with contextlib.suppress(Empty):
             return answers.get(
                 min(seconds, LEASE_CHECK_INTERVAL if left is None else max(left, 0.0))

@@ -133,7 +133,7 @@ def add_instance_and_bridge_to_logs(instance: str, bridge: str) -> None:
     _identity_fields.update(instance=instance, bridge=bridge)
 
 
-def _add_identity(_logger: object, _method: str, line: Any) -> Any:
+def _add_instance_and_bridge_fields(_logger: object, _method: str, line: Any) -> Any:
     return {**_identity_fields, **line}
 
 
@@ -221,7 +221,7 @@ def _configure_structlog(stream: TextIO, level: int, renderers: list[Any]) -> No
 
     structlog.configure(
         processors=[
-            _add_identity,
+            _add_instance_and_bridge_fields,
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             *renderers,

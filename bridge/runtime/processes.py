@@ -20,7 +20,7 @@ def unique_id_of_this_process() -> str:
     """
     try:
         pid = Path("/proc/self").readlink().name
-        return f"{_own_boot_id_and_pid_namespace()}/{pid}/{_start_time(pid)}"
+        return f"{_own_boot_id_and_pid_namespace()}/{pid}/{_process_start_time(pid)}"
     except (OSError, ValueError, IndexError):
         return ""
 
@@ -63,9 +63,9 @@ def has_exited(process: str) -> bool:
         boot, namespace, pid, started = process.split("/")
         if f"{boot}/{namespace}" != _own_boot_id_and_pid_namespace():
             return False
-        _start_time("1")  # raises if other users' processes are hidden: no exit is provable
+        _process_start_time("1")  # raises if other users' processes are hidden: no exit is provable
         try:
-            return _start_time(pid) != started
+            return _process_start_time(pid) != started
         except FileNotFoundError:
             return True
     except (OSError, ValueError, IndexError):
@@ -106,7 +106,7 @@ def _own_boot_id_and_pid_namespace() -> str:
     return f"{boot}/{namespace}"
 
 
-def _start_time(pid: str) -> str:
+def _process_start_time(pid: str) -> str:
     """Return when a process started, in kernel ticks; empty if it is a zombie or dead."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return "" if fields[0] in "ZX" else fields[19]

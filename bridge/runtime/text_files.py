@@ -35,7 +35,7 @@ def read_text(file: File, *, limit: int = MAX_FILE_BYTES) -> str:
 def read_bytes(file: File, *, limit: int = MAX_FILE_BYTES) -> bytes:
     """Return a file unchanged, for content whose exact bytes matter. Raises ``OSError``."""
     content = bytearray()
-    for chunk in _chunks(file):
+    for chunk in _read_chunks(file):
         content += chunk
         if len(content) > limit:
             raise NotText(errno.EFBIG, f"it is larger than the limit of {limit / MIB:g} MiB")
@@ -55,7 +55,7 @@ def read_lines(file: File, *, errors: str = "strict", limit: int = MAX_FILE_BYTE
         limit: The maximum number of characters in one line.
     """
     rest = ""
-    for text in _decode_chunks(_chunks(file), errors):
+    for text in _decode_chunks(_read_chunks(file), errors):
         first, *others = text.split("\n")
         rest += first
         if len(rest) > limit:
@@ -67,7 +67,7 @@ def read_lines(file: File, *, errors: str = "strict", limit: int = MAX_FILE_BYTE
         yield rest
 
 
-def _chunks(file: File) -> Iterator[bytes]:
+def _read_chunks(file: File) -> Iterator[bytes]:
     if not isinstance(file, str | os.PathLike):
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
         return
@@ -76,12 +76,12 @@ def _chunks(file: File) -> Iterator[bytes]:
     except ValueError:
         raise OSError(errno.EINVAL, "it is not a valid file name") from None
     with stream:
-        yield from _chunks(stream)
+        yield from _read_chunks(stream)
 
 
 def _decode_chunks(chunks: Iterator[bytes], errors: str) -> Iterator[str]:
     chunk = next(chunks, b"")
-    encoding = _encoding(chunk)
+    encoding = _detect_encoding(chunk)
     decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
     line = 1
     try:
@@ -101,7 +101,7 @@ def _decode_chunks(chunks: Iterator[bytes], errors: str) -> Iterator[str]:
     raise NotText(errno.EILSEQ, f"line {line} is not text in UTF-8 or UTF-16; save it as UTF-8")
 
 
-def _encoding(head: bytes) -> str:
+def _detect_encoding(head: bytes) -> str:
     """Detect the encoding by a byte order mark, or the zero bytes of a first ASCII character."""
     for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be"):
         first = head[:4].decode(name, "replace")[:1]

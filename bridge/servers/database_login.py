@@ -18,7 +18,7 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_values
-from bridge.servers.postgresql_errors import may_mean_unknown_database, refuses_credential
+from bridge.servers.postgresql_errors import may_mean_unknown_database, means_credential_is_refused
 from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
@@ -79,7 +79,7 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
     return ""
 
 
-def why_unreachable(host: str, port: int) -> str | None:
+def why_database_is_unreachable(host: str, port: int) -> str | None:
     """Connect to a database without a login; return why that fails, or None."""
     try:
         socket.create_connection((host, port), TIMEOUT).close()
@@ -132,7 +132,7 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
         if may_mean_unknown_database(details):
             text += " (PgBouncer: a wrong credential, or a database in `precheck` that it lacks)"
         raise _DatabaseLoginError(
-            text or "it gives no reason", refuses_credential(details, user)
+            text or "it gives no reason", means_credential_is_refused(details, user)
         ) from None
 
 

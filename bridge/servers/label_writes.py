@@ -115,7 +115,7 @@ def write_state_config_labels(
         labels = dict(((config or {}).get("Spec") or {}).get("Labels") or {})
         if only_if and (config is None or any(labels.get(k) != v for k, v in only_if.items())):
             return False
-        wanted = {**_apply_changes(labels, put, drop), f"{PREFIX}instance": instance}
+        wanted = {**_with_label_changes(labels, put, drop), f"{PREFIX}instance": instance}
         wanted = fit_labels_to_limit(labels, wanted)
         if config is not None and wanted == labels:
             return False
@@ -132,7 +132,7 @@ def write_state_config_labels(
     return False
 
 
-def _apply_changes(
+def _with_label_changes(
     labels: Mapping[str, str], put: Mapping[str, str], drop: Mapping[str, str | None]
 ) -> dict[str, str]:
     """Return the changed labels, leaving alone those that another writer has changed."""

@@ -34,7 +34,7 @@ def may_mean_unknown_database(error: Mapping[str, str]) -> bool:
     return error.get("C") == _PGBOUNCER and error.get("M") in _PGBOUNCER_REFUSALS
 
 
-def refuses_credential(error: Mapping[str, str], user: str) -> bool:
+def means_credential_is_refused(error: Mapping[str, str], user: str) -> bool:
     """Return whether an error, given by its fields in the protocol, is the credential's fault."""
     code, message = error.get("C", ""), error.get("M", "")
     if error.get("R") == "ClientAuthentication" or "pg_hba.conf" in message:

@@ -68,7 +68,7 @@ def send(receiver: Receiver, message: Message) -> None:
     if service.schema in _PAGERS and not message.for_pagers:
         return
     with suppress(OSError):  # a proxy may know the host
-        _refuse_link_local(service, receiver)
+        _raise_if_host_is_link_local(service, receiver)
     notify_type, name = (
         _NOTIFY_TYPES.get(message.event, "warning"),
         _display_name(receiver, service),
@@ -102,7 +102,7 @@ def url_warnings(receiver: Receiver) -> tuple[str, ...]:
     service = apprise_service_for(receiver)
     warnings = []
     try:
-        _refuse_link_local(service, receiver)
+        _raise_if_host_is_link_local(service, receiver)
     except OSError:
         warnings.append("the host in its URL cannot be resolved from here")
     secure = service.secure_protocol
@@ -191,7 +191,7 @@ def _is_host_allowed(host: str, receiver: Receiver) -> bool:
     return any(fnmatchcase(host, pattern.lower()) for pattern in receiver.hosts)
 
 
-def _refuse_link_local(service: Any, receiver: Receiver) -> None:
+def _raise_if_host_is_link_local(service: Any, receiver: Receiver) -> None:
     """Refuse link-local hosts, such as a cloud's metadata service, unless `hosts` names them.
 
     Raises:

@@ -26,7 +26,7 @@ from typing import Any
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.runtime.clock import boot_clock
@@ -129,17 +129,17 @@ class PeriodicLoginChecks:
             self._start_login_checks_if_due(precheck, logins, now)
         return refusals
 
-    def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, UncheckedCause]:
+    def unchecked(self, versions: Iterable[SecretVersion]) -> dict[str, WhyCredentialIsUnchecked]:
         """Return why the logins of these generations are not watched, by secret name."""
-        causes: dict[str, UncheckedCause] = {}
+        causes: dict[str, WhyCredentialIsUnchecked] = {}
         for version in versions:
             login = self._logins.get((version.secret, version.identity))
             if not self.keeps_running:
-                causes[version.secret] = UncheckedCause.NO_BRIDGE
+                causes[version.secret] = WhyCredentialIsUnchecked.NO_BRIDGE
             elif login is None:
-                causes[version.secret] = UncheckedCause.NO_PASSWORD
+                causes[version.secret] = WhyCredentialIsUnchecked.NO_PASSWORD
             elif login.inconclusive:
-                causes.setdefault(version.secret, UncheckedCause.INCONCLUSIVE)
+                causes.setdefault(version.secret, WhyCredentialIsUnchecked.INCONCLUSIVE)
         return causes
 
     def _start_login_checks_if_due(
@@ -157,18 +157,18 @@ class PeriodicLoginChecks:
 
     def _try_all_logins(self, precheck: Precheck, logins: Sequence[_Login]) -> None:
         before = [login.inconclusive for login in logins]
-        refused = [login for login in logins if _login_refusal(precheck, login)]
+        refused = [login for login in logins if _try_login_and_return_refusal(precheck, login)]
         if refused:
             time.sleep(CONFIRM_AFTER)
         # The results are published together, so that a service gets all replacements in one update.
-        confirmations = [_login_refusal(precheck, login) for login in refused]
+        confirmations = [_try_login_and_return_refusal(precheck, login) for login in refused]
         for login, refusal in zip(refused, confirmations, strict=True):
             login.refusal = refusal
         if refused or before != [login.inconclusive for login in logins]:
             self._wake()
 
 
-def _login_refusal(precheck: Precheck, login: _Login) -> str | None:
+def _try_login_and_return_refusal(precheck: Precheck, login: _Login) -> str | None:
     """Log in; return the database's refusal, or None if it accepts or the result proves nothing."""
     url = str(precheck)
     try:

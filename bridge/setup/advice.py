@@ -90,7 +90,9 @@ def rollout_safety_advice(
         )
 
 
-def wrong_value_advice(spec: Json, image: Json | None, tasks: int, *, has_room: bool) -> str | None:
+def advice_to_survive_wrong_value(
+    spec: Json, image: Json | None, tasks: int, *, has_room: bool
+) -> str | None:
     """Return what a service lacks to keep a working task on a wrong value; None if nothing helps.
 
     Without a delay, Swarm may replace the last old task before the first new one has failed.
@@ -148,7 +150,11 @@ def _downtime_advice(
             f"{why}. Keep it that way, since it can write to {', '.join(paths)}, and choose the"
             " time with `rollout.windows`"
         )
-        return f"{text}. But {second_restart_message(aliases)}" if aliases else text
+        return (
+            f"{text}. But {message_that_deploy_restarts_service_again(aliases)}"
+            if aliases
+            else text
+        )
     if not has_room:
         return (
             f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
@@ -165,7 +171,7 @@ def _downtime_advice(
     return f"{why}. Give it {replica}`update_config: {{order: start-first}}`"
 
 
-def second_restart_message(aliases: Sequence[str]) -> str:
+def message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
     """Explain the restart that a deploy causes after a rotation, and how to choose its time."""
     return (
         f"if its stack's file names the alias {', '.join(aliases)}, the first deploy after a"

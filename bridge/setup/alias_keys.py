@@ -11,22 +11,22 @@ from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
 from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import INSTANCE
-from bridge.model.versions.names import name_of_file
+from bridge.model.versions.names import docker_base_name_of_file
 from bridge.setup.stack_file import Stack
 
 
-def alias_names(desired: Desired, swarm: SwarmView) -> dict[str, str]:
+def secret_names_by_alias(desired: Desired, swarm: SwarmView) -> dict[str, str]:
     """Return the secret's name, or ``<secret>_<file>``, by each configured or existing alias."""
     names = {}
     for secret in desired.secrets:
         for alias in swarm.aliases_of(desired.instance, secret.name):
-            names[alias.name] = name_of_file(secret.name, alias.file)
+            names[alias.name] = docker_base_name_of_file(secret.name, alias.file)
         for file, name in secret.aliases:
-            names[name] = name_of_file(secret.name, file)
+            names[name] = docker_base_name_of_file(secret.name, file)
     return names
 
 
-def alias_keys(
+def stack_keys_naming_aliases(
     stack: Stack, keys: Mapping[str, str], desired: Desired, swarm: SwarmView
 ) -> list[str]:
     """Return the keys that name a usable alias; without the stack's files, those that may.
@@ -34,7 +34,7 @@ def alias_keys(
     Args:
         keys: The secret's name for each key.
     """
-    aliases = alias_names(desired, swarm)
+    aliases = secret_names_by_alias(desired, swarm)
     usable = {
         name: secret_name
         for name, secret_name in aliases.items()
@@ -43,7 +43,7 @@ def alias_keys(
     if not stack.services:
         likely = {*usable, *usable.values()}
         return [key for key in keys if key in likely]
-    used = stack.used().items()
+    used = stack.used_secrets().items()
     return [key for key, secret in used if secret.external and secret.name in usable]
 
 
@@ -58,3 +58,8 @@ def _may_deploy_use_alias(name: str, instance: str, swarm: SwarmView) -> bool:
     version_id = alias.version_id if alias else holder.id
     version = swarm.version_by_id.get(version_id or "")
     return version is None or withholding_cause(version, HandoutPurpose.DEPLOY) is None
+
+
+# Former names, which are released.
+alias_names = secret_names_by_alias
+alias_keys = stack_keys_naming_aliases

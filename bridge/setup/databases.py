@@ -18,13 +18,13 @@ _REDIS_IMAGE = re.compile(
 _REDIS_COMMAND = re.compile(r"\brequirepass\b|\b(?:redis|valkey|keydb)-server\s+[-/]")
 
 
-def seems_a_redis(service: Mapping[str, Any]) -> bool:
+def looks_like_redis(service: Mapping[str, Any]) -> bool:
     """Return whether a service has the image of Redis or a fork, or starts such a server."""
     start = " ".join(str(service.get(key)) for key in ("entrypoint", "command", "environment"))
     return bool(_REDIS_IMAGE.search(str(service.get("image"))) or _REDIS_COMMAND.search(start))
 
 
-def seems_a_database(service: Mapping[str, Any]) -> bool:
+def looks_like_database(service: Mapping[str, Any]) -> bool:
     """Return whether a service has a database's image, or a volume where one keeps its data."""
     if _IMAGE.search(str(service.get("image"))):
         return True

@@ -16,9 +16,9 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
-from bridge.model.versions.names import MAX_NAME, is_hand_made, is_valid_alias
+from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
 from bridge.setup.first_config import InitialSecret
-from bridge.setup.pairs import pair_warnings
+from bridge.setup.pairs import certificate_and_key_pair_warnings
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
@@ -65,7 +65,7 @@ def convert(
     Raises:
         ConfigError: A secret is not declared, or its name cannot be determined.
     """
-    used = {key: secret for key, secret in stack.used().items() if secret.external}
+    used = {key: secret for key, secret in stack.used_secrets().items() if secret.external}
     result = ConvertedSecrets(
         notes=list(stack.notes),
         not_external=tuple(key for key, entry in stack.secrets.items() if not entry.external),
@@ -91,7 +91,7 @@ def convert(
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
     result.notes += _database_warnings(stack, used)
     result.notes += _worker_warnings(stack, used)
-    result.notes += pair_warnings(stack, used)
+    result.notes += certificate_and_key_pair_warnings(stack, used)
     return result
 
 
@@ -151,7 +151,9 @@ def _entry_names_by_docker_name(
         if claims[name.lower()] > 1 and name != docker_name:
             note = f"it stays a secret of its own, since another one would be {name} too"
             name = require_resolved(docker_name, secret.locate)
-        elif name != secret.known_name() and not is_hand_made(name, docker_name):
+        elif name != secret.name_without_unset_version() and not is_named_like_hand_made_version(
+            name, docker_name
+        ):
             note = "the number is taken for its version; if it is none, rename the entry"
         if len(name) > MAX_NAME:
             name = _shorten_name_with_hash(name)
@@ -169,7 +171,7 @@ def _shorten_name_with_hash(name: str) -> str:
 
 def _name_without_version(secret: StackSecret) -> str:
     """Return a Docker secret's name without its version."""
-    name = secret.known_name()
+    name = secret.name_without_unset_version()
     if not _DOCKER_NAME.fullmatch(name):
         raise ConfigError((secret.locate(f"{name!r} cannot be the name of a Docker secret"),))
     return _VERSION.sub("", name) if name == secret.name else name
@@ -214,9 +216,9 @@ def _add_stack_key_and_adopt_name(
 ) -> None:
     if key != name and not stack.is_running:  # the swarm does not keep a stack's keys
         entries[name].setdefault("stack_keys", {stack.name: []})[stack.name].append(key)
-    if secret.name != secret.known_name() and secret.name.startswith(f"{name}_"):
+    if secret.name != secret.name_without_unset_version() and secret.name.startswith(f"{name}_"):
         return  # `NAME_v${VERSION}`
-    if not is_hand_made(name, secret.name):
+    if not is_named_like_hand_made_version(name, secret.name):
         entries[name]["adopt_names"] = [require_resolved(secret.name, secret.locate)]
 
 
@@ -227,7 +229,7 @@ def _add_older_versions_to_adopt_names(
     for secret in secrets:
         name = names[secret.name]
         for older in secret.older:
-            if not is_hand_made(name, older):
+            if not is_named_like_hand_made_version(name, older):
                 entries[name].setdefault("adopt_names", []).append(older)
 
 

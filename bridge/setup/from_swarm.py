@@ -8,14 +8,14 @@ from typing import Any
 
 from bridge.errors import ConfigProblem
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.hand_made_names import match_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import hand_made_base_names
-from bridge.setup.databases import seems_a_database, seems_a_redis
+from bridge.setup.databases import looks_like_database, looks_like_redis
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret
 
 Spec = Mapping[str, Any]
@@ -58,12 +58,12 @@ def running_stack(
         if len(versions) > 1:
             message = f"{' and '.join(sorted(versions))} are taken for versions of one secret"
             stack.notes.append(
-                _locator_for(key)(f"{message}; if they are not, give each its own entry")
+                _problem_factory_for(key)(f"{message}; if they are not, give each its own entry")
             )
     for service in selected:
         _add_service(stack, service, keys)
     stack.workers = {
-        service: _locator_for(service) for service in stack.services if service in workers
+        service: _problem_factory_for(service) for service in stack.services if service in workers
     }
     return stack
 
@@ -85,7 +85,7 @@ def _secrets_needing_entries(
         if name not in specs or INSTANCE in _labels(specs[name]):
             continue  # it is removed, or a bridge manages it
         if name in exclusions:
-            notes.append(_locator_for(name)(f"left out, since {exclusions[name]}"))
+            notes.append(_problem_factory_for(name)(f"left out, since {exclusions[name]}"))
         else:
             names.append(name)
     return names
@@ -118,7 +118,9 @@ def _skip_reasons_by_secret_name(
 
 
 def _entry_of(docker_name: str, desired: Desired) -> DesiredSecret | None:
-    return next((entry for entry in desired.secrets if match_name(entry, docker_name)), None)
+    return next(
+        (entry for entry in desired.secrets if match_hand_made_name(entry, docker_name)), None
+    )
 
 
 def _is_a_bridge(service: Spec) -> bool:
@@ -154,20 +156,22 @@ def _add_secret(stack: Stack, secret: Spec, users: Iterable[Spec], versions: Ite
     stack.secrets[name] = StackSecret(
         name,
         external=True,
-        locate=_locator_for(name),
+        locate=_problem_factory_for(name),
         stack=stacks.pop() if len(stacks) == 1 else None,
         template_driver=(secret.get("Templating") or {}).get("Name"),
         older=tuple(sorted(set(versions) - {name})),
     )
     if warning := warning_that_deploy_undoes_adoption(DockerSecret("", name, 0.0, _labels(secret))):
-        stack.notes.append(_locator_for(name)(warning))
+        stack.notes.append(_problem_factory_for(name)(warning))
 
 
 def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
     name = service["Name"]
     stack.services[name] = [
         StackReference(
-            keys[reference.secret_name], _file_fields_of_reference(reference), _locator_for(name)
+            keys[reference.secret_name],
+            _file_fields_of_reference(reference),
+            _problem_factory_for(name),
         )
         for reference in _secret_references(service)
         if reference.secret_name in keys
@@ -179,10 +183,10 @@ def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
         "environment": container.get("Env"),
         "volumes": [mount.get("Target") for mount in container.get("Mounts") or ()],
     }
-    if seems_a_database(as_in_compose):
-        stack.databases[name] = _locator_for(name)
-    elif seems_a_redis(as_in_compose):
-        stack.redis_servers[name] = _locator_for(name)
+    if looks_like_database(as_in_compose):
+        stack.databases[name] = _problem_factory_for(name)
+    elif looks_like_redis(as_in_compose):
+        stack.redis_servers[name] = _problem_factory_for(name)
 
 
 def _file_fields_of_reference(reference: Reference) -> dict[str, str]:
@@ -203,5 +207,5 @@ def _labels(spec: Spec) -> Mapping[str, str]:
     return spec.get("Labels") or {}
 
 
-def _locator_for(name: str) -> Locate:
+def _problem_factory_for(name: str) -> Locate:
     return partial(ConfigProblem, name, 0, "")

@@ -14,7 +14,9 @@ _KEY = frozenset(("key", "privkey", "privatekey"))
 _NEUTRAL_WORDS = frozenset(("pem", "private", "file"))
 
 
-def pair_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
+def certificate_and_key_pair_warnings(
+    stack: Stack, converted: Container[str]
+) -> Iterator[ConfigProblem]:
     """Yield one warning for each pair that a service takes, as far as names or targets show it."""
     warned = set()
     for references in stack.services.values():

@@ -18,8 +18,8 @@ from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import name_of_file
-from bridge.setup.alias_keys import alias_names
+from bridge.model.versions.names import docker_base_name_of_file
+from bridge.setup.alias_keys import secret_names_by_alias
 from bridge.setup.stack_file import Stack
 
 OWN_COMPOSE_VERSION = "3.9"
@@ -45,11 +45,13 @@ class CurrentNames:
     current: dict[str, SecretVersion]
     absent: tuple[str, ...]
 
-    def by_key(self, keys: Mapping[str, str]) -> CurrentNames:
+    def by_stack_key(self, keys: Mapping[str, str]) -> CurrentNames:
         """Return the secrets of one stack under its keys, given the secret's name for each key."""
         current = {key: self.current[name] for key, name in keys.items() if name in self.current}
         needed = set(keys.values())
         return CurrentNames(current, tuple(name for name in self.absent if name in needed))
+
+    by_key = by_stack_key  # released name
 
     def without(self, keys: Collection[str]) -> CurrentNames:
         """Return the names without some keys; a secret without a version is still absent."""
@@ -189,7 +191,9 @@ class AmbiguousKey(BridgeError):
     exit_code = Exit.USAGE
 
 
-def keys_in_files(stack: Stack, desired: Desired, swarm: SwarmView) -> dict[str, str]:
+def secret_names_by_key_from_stack_files(
+    stack: Stack, desired: Desired, swarm: SwarmView
+) -> dict[str, str]:
     """Return the secret's name for each key that a service uses; empty if it is not the bridge's.
 
     Docker merges an override file by key. Under any other key than the stack's own, an override has
@@ -207,8 +211,12 @@ def keys_in_files(stack: Stack, desired: Desired, swarm: SwarmView) -> dict[str,
         _secret_names_by_configured_stack_key(desired, stack.name),
     )
     keys: dict[str, str] = {}
-    for key, secret in stack.used().items():
-        name = secret.known_name() if secret.external else secret.name or f"{stack.name}_{key}"
+    for key, secret in stack.used_secrets().items():
+        name = (
+            secret.name_without_unset_version()
+            if secret.external
+            else secret.name or f"{stack.name}_{key}"
+        )
         owner = owners.get(name) or owners.get(_VERSION.sub("", name))
         keys[key] = owner or configured.get(key, "")
     for service, references in stack.services.items():
@@ -231,28 +239,30 @@ def _secret_names_by_docker_name(desired: Desired, swarm: SwarmView) -> dict[str
         for version in swarm.versions_of(desired.instance, desired_secret.name)
     )
     mirrored = {
-        docker_secret.name: name_of_file(version.secret, file)
+        docker_secret.name: docker_base_name_of_file(version.secret, file)
         for version in versions
         for file, docker_secret in version.files.items()
     }
     adopted = {
-        name: name_of_file(secret.name, file)
+        name: docker_base_name_of_file(secret.name, file)
         for secret in desired.secrets
         for name, file in secret.former_names.items()
     }
     return (
         mirrored
-        | _secret_names_mapped_to_themselves(desired)
+        | _secret_names_by_default_stack_key(desired)
         | adopted
-        | alias_names(desired, swarm)
+        | secret_names_by_alias(desired, swarm)
     )
 
 
-def _secret_names_mapped_to_themselves(desired: Desired) -> dict[str, str]:
+def _secret_names_by_default_stack_key(desired: Desired) -> dict[str, str]:
     return {name: name for secret in desired.secrets for name in secret.names.values()}
 
 
-def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dict[str, str]:
+def secret_names_by_key_from_configuration(
+    stack: str, desired: Desired, swarm: SwarmView
+) -> dict[str, str]:
     """Return the secret's name for each key: all names, and the ``stack_keys`` of one stack.
 
     Args:
@@ -270,12 +280,12 @@ def keys_in_configuration(stack: str, desired: Desired, swarm: SwarmView) -> dic
                 hint="name its files, as in `vault-bridge render stack.yml`, or one with --stack",
             )
         stack = stack or stacks.pop()
-    return _secret_names_mapped_to_themselves(desired) | _secret_names_by_configured_stack_key(
+    return _secret_names_by_default_stack_key(desired) | _secret_names_by_configured_stack_key(
         desired, stack
     )
 
 
-def assumed_keys(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
+def secrets_with_unknown_stack_key(stack: str, desired: Desired, swarm: SwarmView) -> list[str]:
     """Return the secrets whose key in a stack is unknown: the swarm does not store keys."""
     configured = {(name, secret) for name, _key, secret in _all_configured_stack_keys(desired)}
     return sorted(
@@ -291,7 +301,7 @@ def _all_configured_stack_keys(desired: Desired) -> Iterator[tuple[str, str, str
     """Yield stack, key, and the name of the secret or ``<secret>_<file>``."""
     for secret in desired.secrets:
         for file, stack, key in secret.keys_in_stacks:
-            yield stack, key, name_of_file(secret.name, file)
+            yield stack, key, docker_base_name_of_file(secret.name, file)
 
 
 def _secret_names_by_configured_stack_key(desired: Desired, stack: str) -> dict[str, str]:
@@ -315,10 +325,16 @@ def _secrets_used_by_stacks(desired: Desired, swarm: SwarmView) -> Iterator[tupl
     for service in swarm.services:
         for reference in service.references:
             if service.stack and reference.secret_id in secret_by_id:
-                yield service.stack, name_of_file(secret_by_id[reference.secret_id], reference.file)
+                yield (
+                    service.stack,
+                    docker_base_name_of_file(secret_by_id[reference.secret_id], reference.file),
+                )
 
 
 # Former names, which are released.
+keys_in_files = secret_names_by_key_from_stack_files
+keys_in_configuration = secret_names_by_key_from_configuration
+assumed_keys = secrets_with_unknown_stack_key
 Names = CurrentNames
 merged = merge_names
 override = compose_override

@@ -8,7 +8,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
-from bridge.model.configuration.settings import name_in_vault
+from bridge.model.configuration.settings import vault_policy_and_role_name
 from bridge.setup.first_config import CREDENTIALS, Answers
 
 PREFIX = "vault_"
@@ -20,7 +20,7 @@ def documented_stack_text() -> str:
     return stack_text(Answers(address="", method="approle", ca="ca.pem"))
 
 
-def docker_secrets(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
+def login_secret_names_by_purpose(answers: Answers, prefix: str = PREFIX) -> dict[str, str]:
     """Return the bridge's own Docker secrets: the purpose of each, and its name in the swarm."""
     parts = [purpose for _, purpose in CREDENTIALS[answers.method]]
     if answers.ca:
@@ -46,9 +46,9 @@ def stack_text(
         port: Where each manager publishes the status page; None if it is not published.
         networks: Names of existing networks that the bridges join.
     """
-    names = docker_secrets(answers, prefix)
+    names = login_secret_names_by_purpose(answers, prefix)
     instance = "" if answers.instance == "default" else f"{answers.instance}_"
-    return stack_part(
+    return render_stack_template(
         "stack",
         secrets={
             purpose: _yaml_name_field_unless_default(purpose, name)
@@ -62,7 +62,7 @@ def stack_text(
     )
 
 
-def stack_part(name: str, **values: object) -> str:
+def render_stack_template(name: str, **values: object) -> str:
     """Return the text of a file in ``stack_parts``, with these values filled in."""
     environment = Environment(
         loader=PackageLoader("bridge.setup", "stack_parts"),
@@ -97,9 +97,9 @@ def _yaml_name_field_unless_default(purpose: str, name: str) -> str:
     return "" if name == f"{PREFIX}{purpose}" else f", name: {inline(escape_dollars(name))}"
 
 
-def secret_commands(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:
+def commands_to_create_login_secrets(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:
     """Return the commands that create the bridge's own Docker secrets, without any value."""
-    name = answers.policy or name_in_vault(answers.instance)
+    name = answers.policy or vault_policy_and_role_name(answers.instance)
     role = f"auth/{answers.auth_mount or 'approle'}/role/{name}"
     piped = {
         "role_id": encode.shell("vault", "read", "-field=role_id", f"{role}/role-id"),
@@ -111,10 +111,12 @@ def secret_commands(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:
         else encode.shell(
             "docker", "secret", "create", secret, answers.ca if purpose == "ca" else "FILE"
         )
-        for purpose, secret in docker_secrets(answers, prefix).items()
+        for purpose, secret in login_secret_names_by_purpose(answers, prefix).items()
     )
 
 
 # Former names, which are released.
+docker_secrets = login_secret_names_by_purpose
+secret_commands = commands_to_create_login_secrets
 template = documented_stack_text
 stack = stack_text

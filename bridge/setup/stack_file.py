@@ -12,7 +12,7 @@ from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB
-from bridge.setup.databases import seems_a_database, seems_a_redis
+from bridge.setup.databases import looks_like_database, looks_like_redis
 
 Key = tuple[str | int, ...]
 Locate = Callable[[str], ConfigProblem]
@@ -45,9 +45,11 @@ class StackSecret:
     template_driver: str | None = field(default=None, kw_only=True)
     older: tuple[str, ...] = field(default=(), kw_only=True)
 
-    def known_name(self) -> str:
+    def name_without_unset_version(self) -> str:
         """Return the name, less a version that is an unset variable. Raises ``ConfigError``."""
         return require_resolved(_UNSET_VERSION.sub("", self.name), self.locate)
+
+    known_name = name_without_unset_version  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,9 +121,9 @@ class Stack:
             settings = file.mapping(definition, at)
             if "extends" in settings:
                 self._note_ignored_include_or_extends(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
-            if seems_a_database(settings):
+            if looks_like_database(settings):
                 self.databases[service] = partial(problem, at)
-            elif seems_a_redis(settings):
+            elif looks_like_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
             if _restart_delay(settings) >= MIN_TIMER_RESTART_DELAY:
                 self.workers[service] = partial(problem, at)
@@ -149,7 +151,7 @@ class Stack:
         )
         return list(kept.values())
 
-    def used(self) -> dict[str, StackSecret]:
+    def used_secrets(self) -> dict[str, StackSecret]:
         """Return the secrets that services refer to, by key. Raises ``ConfigError``."""
         references = [reference for listed in self.services.values() for reference in listed]
         missing = tuple(
@@ -164,6 +166,8 @@ class Stack:
             # The files that were not followed may declare them.
             raise ConfigError(tuple(self.unfollowed) or missing)
         return {reference.key: self.secrets[reference.key] for reference in references}
+
+    used = used_secrets  # released name
 
 
 def _restart_delay(service: Mapping[str, Any]) -> float:

@@ -16,10 +16,10 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.runtime.text_files import decode
 from bridge.setup.first_config import HTTP_CONFIG_LINE
 from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
-from bridge.sidecar.confinement import Confinement
+from bridge.sidecar.confinement import EngineSecurityOptions
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, Deployment
 from bridge.sidecar.engine import container_of
-from bridge.sidecar.stand_in import stand_in_name
+from bridge.sidecar.stand_in import network_stand_in_service_name
 
 _USER = 65532
 _SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
@@ -32,17 +32,17 @@ def downgrade_unreachable_database(finding: Finding) -> Finding:
     return finding
 
 
-def with_networks(finding: Finding, deployment: Deployment) -> Finding:
+def with_network_hint_if_unreachable(finding: Finding, deployment: Deployment) -> Finding:
     """Add to a finding on an unreachable server which networks were tried, and which one has it."""
     host = finding.unreachable
     if host is None:
         return finding
-    if stand_in_name() is None:
+    if network_stand_in_service_name() is None:
         # An earlier release's launcher runs the upgrade, and may have used the machine's network.
         return downgrade_unreachable_database(finding)
     joined = deployment.stack.networking.networks
     message = f"{finding.message}. The bridge's networks: {', '.join(sorted(joined))}"
-    hosts_networks = deployment.engine.networks_of(host)
+    hosts_networks = deployment.engine.networks_that_resolve_host(host)
     if reaches_only_own_container(host):
         message += f". There, {host} is the bridge's own container"
     elif hosts_networks and joined.isdisjoint(hosts_networks):
@@ -56,21 +56,21 @@ def with_networks(finding: Finding, deployment: Deployment) -> Finding:
 
 def check_stack(deployment: Deployment, config: str) -> Iterator[Finding]:
     """Yield a finding for each conflict between a configuration and the stack."""
-    confinement = Confinement.of(deployment.engine.api.info())
+    confinement = EngineSecurityOptions.of(deployment.engine.api.info())
     for where, message in (
         *_unmounted_file_problems(deployment, config),
         *_audit_problems(deployment, confinement),
         *_proxy_socket_access_problems(deployment, confinement),
         *_address_problems(deployment),
-        *_instance_problems(deployment),
+        *_instance_conflicts_with_running_bridges(deployment),
     ):
         yield Finding(Level.ERROR, where, message, Exit.USAGE)
     http = deployment.configuration.settings.http
-    if http and http.local and not deployment.stack.publishes:
+    if http and http.local and not deployment.stack.publishes_status_page:
         message = "only the bridge's own container reaches it: see `vault-bridge init --publish`"
         yield Finding(Level.WARNING, "http.listen", message)
     wanted = {f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services}
-    for name in sorted(deployment.services.keys() - wanted - {stand_in_name()}):
+    for name in sorted(deployment.services.keys() - wanted - {network_stand_in_service_name()}):
         message = f"it is not in the stack file, but keeps running: `docker service rm {name}`"
         yield Finding(Level.WARNING, name, message)
 
@@ -82,7 +82,7 @@ def _unmounted_file_problems(deployment: Deployment, config: str) -> Iterator[tu
         named["docker.host"] = settings.docker.host.removeprefix("unix://")
     for key, file in named.items():
         path = str(Path(CONFIG_PATH_IN_TASK).parent / file)
-        if not deployment.stack.provides(path) and path not in (
+        if not deployment.stack.provides_path(path) and path not in (
             *deployment.rotated_references,
             _SYSTEM_CAS,
         ):
@@ -93,7 +93,9 @@ def _unmounted_file_problems(deployment: Deployment, config: str) -> Iterator[tu
             )
 
 
-def _audit_problems(deployment: Deployment, confinement: Confinement) -> Iterator[tuple[str, str]]:
+def _audit_problems(
+    deployment: Deployment, confinement: EngineSecurityOptions
+) -> Iterator[tuple[str, str]]:
     audit = deployment.configuration.settings.audit
     if audit and audit.file:
         uid, gid = (root + _USER for root in confinement.root)
@@ -104,12 +106,12 @@ def _audit_problems(deployment: Deployment, confinement: Confinement) -> Iterato
 
 
 def _proxy_socket_access_problems(
-    deployment: Deployment, confinement: Confinement
+    deployment: Deployment, confinement: EngineSecurityOptions
 ) -> Iterator[tuple[str, str]]:
     socket, user = deployment.stack.proxy_socket, deployment.stack.proxy_user
     if not socket or not (confinement.uses_userns_remap or confinement.selinux):
         return
-    if deployment.engine.denies_socket(socket, user, deployment.image_id):
+    if deployment.engine.is_socket_denied_to_tasks(socket, user, deployment.image_id):
         yield f"{deployment.launcher.stack}_proxy", confinement.socket_denied_message(socket)
 
 
@@ -133,11 +135,11 @@ def _address_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
     if reaches_only_own_container(urlsplit(settings.vault.address).hostname or ""):
         yield "vault.address", LOOPBACK_ADVICE
     http = settings.http
-    if deployment.stack.publishes and not (http and http.token_file and not http.local):
+    if deployment.stack.publishes_status_page and not (http and http.token_file and not http.local):
         yield "http", f"the stack publishes the status page, so it needs `{HTTP_CONFIG_LINE}`"
 
 
-def _instance_problems(deployment: Deployment) -> Iterator[tuple[str, str]]:
+def _instance_conflicts_with_running_bridges(deployment: Deployment) -> Iterator[tuple[str, str]]:
     instance, service = deployment.configuration.desired.instance, deployment.service
     leader = deployment.engine.leader(instance)
     tasks = deployment.engine.tasks(service) if service else []

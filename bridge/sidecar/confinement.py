@@ -15,7 +15,7 @@ PAGE = "docs/how-to/run-on-other-hosts.md"
 
 
 @dataclass(frozen=True, slots=True)
-class Confinement:
+class EngineSecurityOptions:
     """The limits that an engine puts on every task.
 
     Attributes:
@@ -26,7 +26,7 @@ class Confinement:
     selinux: bool = False
 
     @classmethod
-    def of(cls, info: Json) -> Confinement:
+    def of(cls, info: Json) -> EngineSecurityOptions:
         """Read an engine's ``/info``."""
         names = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
         selinux = "name=selinux" in names
@@ -56,3 +56,7 @@ class Confinement:
         )
 
     denial = socket_denied_message  # released name
+
+
+# Former names, which are released.
+Confinement = EngineSecurityOptions

@@ -23,7 +23,7 @@ from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar import guarding, publishing
 from bridge.sidecar.engine import Json, OperatorEngine, container_spec, mounted_secrets, secret_path
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin, digest_of, stale_copy_warning
+from bridge.sidecar.origin import DeployOrigin, digest_of_file_contents, stale_copy_warning
 from bridge.sidecar.stack_file import BridgeStackSecret, read_stack
 
 CONFIG_PATH_IN_TASK = "/etc/vault-bridge/bridge.yaml"
@@ -45,17 +45,17 @@ def config_content(file: str) -> bytes:
     return read_bytes(file)
 
 
-def name_prefix(stack: str) -> str:
+def config_and_secret_name_prefix(stack: str) -> str:
     """Return how the names of the Docker configs and secrets that `deploy` creates begin."""
     return f"{stack[:40]}_"
 
 
-def adopt_environment(variables: Mapping[str, str]) -> None:
+def export_stack_environment(variables: Mapping[str, str]) -> None:
     """Give this command the bridge's variables, such as ``VAULT_ADDR`` or ``HTTPS_PROXY``."""
     os.environ.update({k: v for k, v in variables.items() if not k.startswith("BRIDGE_")})
 
 
-def install_secrets(contents: Mapping[str, bytes]) -> None:
+def write_secret_files(contents: Mapping[str, bytes]) -> None:
     """Write secrets to their paths in a task. The launcher mounts a private tmpfs there."""
     for path, content in contents.items():
         if Path(os.path.normpath(path)).is_relative_to(MOUNTED_SECRETS_FOLDER):
@@ -64,7 +64,7 @@ def install_secrets(contents: Mapping[str, bytes]) -> None:
             Path(path).write_bytes(content)
 
 
-def updated_rules(present: str, generated: str) -> str:
+def updated_haproxy_rules(present: str, generated: str) -> str:
     """Return this version's rules for HAProxy, with the optional rules that were turned on.
 
     Rules without the mark ``GENERATED_MARKER`` are the operator's own, and stay.
@@ -89,7 +89,7 @@ class Deployment:
         self.engine = engine
         self.launcher = launcher
         self.stack = read_stack(launcher.stack_file, os.environ)
-        adopt_environment(self.stack.environment)
+        export_stack_environment(self.stack.environment)
         self.content = config_content(config)
         self.configuration: Configuration = load(config, os.environ)
         self.services = engine.services(launcher.stack)
@@ -139,7 +139,7 @@ class Deployment:
             if key in self.stack.services:
                 file = self.launcher.stack_file.with_name(name)
                 present = decode(_read_file(file)) if file.exists() else ""
-                rules[key] = file, present, updated_rules(present, generated)
+                rules[key] = file, present, updated_haproxy_rules(present, generated)
         return rules
 
     rules = property(lambda self: self.haproxy_rules)  # released name
@@ -153,8 +153,10 @@ class Deployment:
         ]
         contents = [self.content, *(text.encode() for _, _, text in self.haproxy_rules.values())]
         contents += [_read_file(file) for file in files if file and os.access(file, os.R_OK)]
-        stack_file = digest_of(_read_file(self.launcher.stack_file))
-        return DeployOrigin(digest_of(*contents), self.launcher.host_and_folder, stack_file)
+        stack_file = digest_of_file_contents(_read_file(self.launcher.stack_file))
+        return DeployOrigin(
+            digest_of_file_contents(*contents), self.launcher.host_and_folder, stack_file
+        )
 
     def stale_folder_warning(self) -> str | None:
         """Return a warning if another folder changed the stack since this one was copied."""
@@ -175,11 +177,13 @@ class Deployment:
         service = self.services.get(f"{self.launcher.stack}_{key}")
         return str(container_spec(service).get("Image", ""))
 
-    def deployed_haproxy(self) -> str:
+    def deployed_haproxy_image(self) -> str:
         """Return the image of HAProxy that the stack runs; empty if it runs none."""
         proxy = self.services.get(f"{self.launcher.stack}_{guarding.SERVICE}")
         is_guard = proxy and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
         return self.deployed_image(publishing.SERVICE if is_guard else guarding.SERVICE)
+
+    deployed_haproxy = deployed_haproxy_image  # released name
 
     def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
         """Write ``deploy.sh``, which the launcher runs, and the files that it needs.
@@ -242,7 +246,10 @@ class Deployment:
 
     def _definition_named_by_content_hash(self, key: str, file: Path) -> Json:
         digest = hashlib.sha256(self.launcher.stack.encode() + _read_file(file)).hexdigest()[:12]
-        return {"file": str(file), "name": f"{name_prefix(self.launcher.stack)}{key}_{digest}"}
+        return {
+            "file": str(file),
+            "name": f"{config_and_secret_name_prefix(self.launcher.stack)}{key}_{digest}",
+        }
 
 
 def _read_file(file: Path) -> bytes:
@@ -251,3 +258,9 @@ def _read_file(file: Path) -> bytes:
     except OSError as error:
         problem = ConfigProblem(str(file), 0, "", f"cannot be read ({error.strerror})")
         raise ConfigError((problem,)) from None
+
+
+# Former names, which are released.
+adopt_environment = export_stack_environment
+install_secrets = write_secret_files
+updated_rules = updated_haproxy_rules

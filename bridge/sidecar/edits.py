@@ -11,16 +11,18 @@ from pathlib import Path
 
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import match_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.versions.labels import PREFIX
 from bridge.runtime.text_files import read_bytes
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, config_content
 from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin, digest_of, stale_copy_warning
+from bridge.sidecar.origin import DeployOrigin, digest_of_file_contents, stale_copy_warning
 
 
-def undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> str | None:
+def describe_undeployed_edit(
+    engine: OperatorEngine, launcher: Launcher, config: Path
+) -> str | None:
     """Return what differs between the files and the running stack, with the next step."""
     if not os.access(config, os.R_OK):
         return None  # a remote manager has no copy of the folder
@@ -40,12 +42,14 @@ def undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) ->
     return f"{difference}. `vault-bridge deploy` applies it"
 
 
-def awaits_adoption(engine: OperatorEngine, entries: Iterable[DesiredSecret]) -> bool:
+def has_hand_made_secret_named_like_entry(
+    engine: OperatorEngine, entries: Iterable[DesiredSecret]
+) -> bool:
     """Return whether a Docker secret that no bridge manages is named after one of the entries."""
     entries = tuple(entries)
     for name, secret in engine.secrets().items():
         is_managed = any(label.startswith(PREFIX) for label in secret["Spec"].get("Labels") or ())
-        if not is_managed and any(match_name(entry, name) for entry in entries):
+        if not is_managed and any(match_hand_made_name(entry, name) for entry in entries):
             return True
     return False
 
@@ -63,6 +67,6 @@ def _is_stack_file_edited(stack_file: Path, deployed: DeployOrigin) -> bool:
     if deployed.stack_file is None:
         return False  # an earlier release deployed it
     try:
-        return digest_of(read_bytes(stack_file)) != deployed.stack_file
+        return digest_of_file_contents(read_bytes(stack_file)) != deployed.stack_file
     except OSError:
         return False

@@ -17,7 +17,7 @@ import requests
 from docker.utils import parse_repository_tag
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
-from bridge.model.cycle.leadership import LeaderLeaseHolder, lease_config_name
+from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config_name
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
@@ -93,7 +93,7 @@ class OperatorEngine:
         """Return all Docker secrets by name."""
         return {secret["Spec"]["Name"]: secret for secret in self.api.secrets()}
 
-    def networks_of(self, host: str) -> set[str]:
+    def networks_that_resolve_host(self, host: str) -> set[str]:
         """Return the names of the networks on which a host name stands for a service."""
         name, ids = host.removeprefix("tasks."), set()
         for service in self.api.services():
@@ -115,7 +115,7 @@ class OperatorEngine:
         with suppress(docker.errors.NotFound):
             self.api.remove_config(config_id)
 
-    def discard_network(self, name: str) -> None:
+    def try_remove_network(self, name: str) -> None:
         """Try to remove the network of a service that was just removed."""
         time.sleep(1)  # Swarm refuses until it has told the service's task to stop
         with suppress(docker.errors.APIError):
@@ -124,7 +124,7 @@ class OperatorEngine:
     def leader(self, instance: str) -> LeaderLeaseHolder | None:
         """Return the bridge that leads an instance, if any."""
         try:
-            config = self.api.inspect_config(lease_config_name(instance))
+            config = self.api.inspect_config(leader_lease_config_name(instance))
         except docker.errors.NotFound:
             return None
         holder = LeaderLeaseHolder.read(config["Spec"].get("Labels") or {})
@@ -173,7 +173,7 @@ class OperatorEngine:
 
     keep = tag_pinned_image  # released name
 
-    def denies_socket(self, socket: str, user: str, image: str) -> bool:
+    def is_socket_denied_to_tasks(self, socket: str, user: str, image: str) -> bool:
         """Return whether a container that is confined like a task may not open a socket here."""
         mount = docker.types.Mount(SOCKET_PATH, socket, type="bind")
         container = self.api.create_container(
@@ -190,6 +190,8 @@ class OperatorEngine:
             return bool(self.api.wait(container)["StatusCode"] == errno.EACCES)
         finally:
             self.api.remove_container(container, force=True)
+
+    denies_socket = is_socket_denied_to_tasks  # released name
 
     def read_secrets(
         self, names: Mapping[str, str], service: Json | None, stack: str, image: str
@@ -246,7 +248,7 @@ class OperatorEngine:
             output += frames.read(int.from_bytes(header[4:]))
         return output
 
-    def idle_task(self, image: str, seconds: int, container_fields: Json) -> Json:
+    def sleeping_task_template(self, image: str, seconds: int, container_fields: Json) -> Json:
         """Return the ``TaskTemplate`` of a task that only sleeps, on this node."""
         node = self.api.info()["Swarm"]["NodeID"]
         return {
@@ -277,7 +279,7 @@ class OperatorEngine:
             docker.types.SecretReference(docker_secrets[name]["ID"], name, path)
             for path, name in names.items()
         ]
-        template = self.idle_task(image, 120, {"Secrets": references})
+        template = self.sleeping_task_template(image, 120, {"Secrets": references})
         # With the stack's label, `docker stack rm` also removes what a killed command left.
         name = f"vault-bridge-command-{uuid.uuid4().hex[:8]}"
         service = self.api.create_service(template, name=name, labels={STACK_LABEL: stack})

@@ -6,18 +6,20 @@ import re
 from collections.abc import Iterable
 
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.sidecar.deployment import name_prefix
+from bridge.sidecar.deployment import config_and_secret_name_prefix
 from bridge.sidecar.engine import OperatorEngine
 
 
-def own_configs(engine: OperatorEngine, stack: str) -> list[str]:
+def ids_of_configs_created_by_deploy(engine: OperatorEngine, stack: str) -> list[str]:
     """Return the ids of the Docker configs that `deploy` has created for a stack."""
-    own_name = re.compile(re.escape(name_prefix(stack)) + "(bridge|proxy|status)_[0-9a-f]{12}")
+    own_name = re.compile(
+        re.escape(config_and_secret_name_prefix(stack)) + "(bridge|proxy|status)_[0-9a-f]{12}"
+    )
     configs = engine.api.configs(filters={"label": f"{STACK_LABEL}={stack}"})
     return [config["ID"] for config in configs if own_name.fullmatch(config["Spec"]["Name"])]
 
 
-def remove_unused(engine: OperatorEngine, config_ids: Iterable[str]) -> None:
+def remove_unused_configs(engine: OperatorEngine, config_ids: Iterable[str]) -> None:
     """Remove those of the Docker configs that no service has, or could be rolled back to."""
     unused = set(config_ids)
     for service in engine.api.services():

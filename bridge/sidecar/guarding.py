@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from bridge.model.swarm.service import GUARD_LABEL
-from bridge.setup.stack import stack_part
+from bridge.setup.stack import render_stack_template
 
 SERVICE = "proxy"
 
@@ -31,7 +31,7 @@ def stack_with_guard(stack: str) -> str | None:
     if is_guarded(stack):
         return stack
     # The service comes first, then the Docker config with HAProxy's rules.
-    replacements = [stack_part("guard"), ""]
+    replacements = [render_stack_template("guard"), ""]
     if len(_HAPROXY_SERVICE.findall(stack)) != len(replacements) or "&service" not in stack:
         return None
     if not stack.find("\nservices:") < stack.find("\n  proxy:") < stack.find("\nconfigs:"):

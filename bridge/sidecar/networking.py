@@ -43,7 +43,7 @@ class Networking:
         own, external = [], []
         for key in service.get("networks") or ("default",):
             definition = definitions[key] or {}
-            if name := external_name(key, definition):
+            if name := swarm_name_if_external(key, definition):
                 external.append(name)
             else:
                 own.append(str(definition.get("name") or f"{stack}_{key}"))
@@ -61,7 +61,7 @@ class Networking:
         return {"Hosts": sorted(self.hosts), "DNSConfig": dns}
 
 
-def external_name(key: str, definition: Json) -> str | None:
+def swarm_name_if_external(key: str, definition: Json) -> str | None:
     """Return the swarm's name of a stack file's network or secret; None unless it is external."""
     external = definition.get("external")
     if not external:

@@ -58,7 +58,7 @@ class DeployOrigin:
     would_undo = would_undo_deployed_edit  # released name
 
 
-def digest_of(*contents: bytes) -> str:
+def digest_of_file_contents(*contents: bytes) -> str:
     """Return the digest of files, as an origin records it."""
     return hashlib.sha256(b"\0".join(contents)).hexdigest()[:16]
 

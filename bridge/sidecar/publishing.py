@@ -6,7 +6,7 @@ knows the status.
 
 from __future__ import annotations
 
-from bridge.setup.stack import stack_part
+from bridge.setup.stack import render_stack_template
 
 SERVICE = "status"
 """Key of the service, and of its Docker config."""
@@ -68,7 +68,7 @@ def stack_with_status_service(stack: str, port: int) -> str:
     A released function. ``init`` passes the port to ``bridge.setup.stack.stack_text`` instead.
     """
     token = f'{{source: {TOKEN}, target: {TOKEN}, uid: "65532", gid: "65532", mode: 0400}}'
-    service = stack_part("status", port=port)
+    service = render_stack_template("status", port=port)
     for before, after in (
         ("    volumes:\n", f"      - {token}\n    volumes:\n"),
         ("\nconfigs:\n", f"\n{service}\nconfigs:\n  {SERVICE}: {{file: ./{RULES}}}\n"),

@@ -14,7 +14,7 @@ from bridge.model.swarm.service import GUARD_LABEL
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
-from bridge.sidecar.networking import Networking, external_name
+from bridge.sidecar.networking import Networking, swarm_name_if_external
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,13 +57,17 @@ class StackFile:
     networking: Networking = field(default_factory=Networking)
 
     @property
-    def publishes(self) -> bool:
+    def publishes_status_page(self) -> bool:
         """Whether the stack publishes the status page."""
         return publishing.SERVICE in self.services
 
-    def provides(self, path: str) -> bool:
+    publishes = publishes_status_page  # released name
+
+    def provides_path(self, path: str) -> bool:
         """Return whether the stack puts a path into the bridges' containers."""
         return any(map(PurePosixPath(path).is_relative_to, (*self.secrets, *self.mounts)))
+
+    provides = provides_path  # released name
 
 
 def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
@@ -157,7 +161,7 @@ def _parse_service_environment(variables: Json | list[str]) -> dict[str, str]:
 
 
 def _parse_secret_definition(key: str, definition: Json, folder: Path) -> BridgeStackSecret:
-    if name := external_name(key, definition):
+    if name := swarm_name_if_external(key, definition):
         return BridgeStackSecret(key, name=name)
     return BridgeStackSecret(key, file=folder / definition["file"])
 

@@ -26,7 +26,7 @@ _LIFETIME = 86_400
 """Seconds after which a stand-in exits, in case its launcher was killed."""
 
 
-def stand_in_name() -> str | None:
+def network_stand_in_service_name() -> str | None:
     """Return the launcher's name for a stand-in; None if it cannot repeat this command."""
     return os.environ.get("BRIDGE_STAND_IN") or None
 
@@ -38,7 +38,7 @@ def join_networks(engine: OperatorEngine, launcher: Launcher, wanted: Networking
         ConfigError: An external network does not exist.
         SwarmRefused: The stand-in does not start.
     """
-    name, services = stand_in_name(), engine.services(launcher.stack)
+    name, services = network_stand_in_service_name(), engine.services(launcher.stack)
     if name is None or name in services:
         return
     bridge = _task_whose_network_we_share(engine, services.get(launcher.service))
@@ -80,9 +80,11 @@ def _start_stand_in_service(
         if is_isolated and wanted.networks - existing.keys():
             # The stack's own network, which leads out of the swarm, comes with the first deploy.
             engine.api.create_network(name, driver="overlay", labels=labels)
-            undo.callback(engine.discard_network, name)
+            undo.callback(engine.try_remove_network, name)
             networks.append(name)
-        template = engine.idle_task(launcher.image, _LIFETIME, wanted.container_fields())
+        template = engine.sleeping_task_template(
+            launcher.image, _LIFETIME, wanted.container_fields()
+        )
         template["Networks"] = [{"Target": network} for network in networks]
         service = engine.api.create_service(
             template, name=name, labels=labels, endpoint_spec={"Mode": "dnsrr"}

@@ -19,14 +19,16 @@ from bridge.operate.locate import ValueInUse
 from bridge.sidecar.engine import open_engine
 
 
-def _path_in_engine_folder(container: str, secret_id: str) -> str:
+def _secret_path_below_docker_root_dir(container: str, secret_id: str) -> str:
     return f"containers/{container}/mounts/secrets/{secret_id}"
 
 
 def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Iterator[Concealed]:
     """Yield each local task's file with a value. One may be cut off, or be an error message."""
     for task in value.files:
-        file = Path(data_folder, _path_in_engine_folder(task.container, value.docker.id))
+        file = Path(
+            data_folder, _secret_path_below_docker_root_dir(task.container, value.docker.id)
+        )
         with suppress(OSError):
             yield Concealed(file.read_bytes())
     if not host.startswith("unix://"):
@@ -38,12 +40,12 @@ def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Ite
             yield Concealed(engine.output_of(task.container, ["cat", task.file], task.uid))
 
 
-def archive_command(values: Iterable[ValueInUse], this_node: str) -> str:
+def shell_command_to_archive_secret_files(values: Iterable[ValueInUse], this_node: str) -> str:
     """Return a shell command that prints the engines' copies of values, as tar archives."""
     files_by_node: dict[str, list[str]] = {}
     for value in values:
         # With a pattern, the command still works after the task has restarted.
-        file = _path_in_engine_folder("*", encode.shell(value.docker.id))
+        file = _secret_path_below_docker_root_dir("*", encode.shell(value.docker.id))
         files_by_node.setdefault(value.files[0].node, []).append(file)
     commands = []
     for node, files in sorted(files_by_node.items()):
@@ -54,7 +56,7 @@ def archive_command(values: Iterable[ValueInUse], this_node: str) -> str:
 
 
 def read_archives(stream: IO[bytes]) -> dict[str, Concealed]:
-    """Return the files in the output of ``archive_command`` by name, up to any damage."""
+    """Return the files in a stream of tar archives by name, up to any damage."""
     files = {}
     with (
         suppress(tarfile.TarError),

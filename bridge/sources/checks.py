@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 _COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
-_TERMINATES = re.compile(
+_CLOSES_CONNECTIONS = re.compile(
     r"(\b|_)(kill(?!\s+((hard|soft)\s+)?query\b)|terminate|disconnect)", re.IGNORECASE
 )
 """SQL that closes connections. ``KILL QUERY`` does not: it only aborts a statement."""
@@ -31,7 +31,7 @@ TERMINATE_CONNECTIONS_SQL = (
 )
 
 
-def sql_of(statements: Iterable[str] | None) -> str:
+def statements_as_sql_text(statements: Iterable[str] | None) -> str:
     """Return a role's statements as one text without comments; Vault accepts them in base64 too."""
     return _COMMENT.sub("", "\n".join(map(_decode_if_base64, statements or ())))
 
@@ -45,7 +45,7 @@ def _decode_if_base64(statement: str) -> str:
 
 def statements_close_connections(statements: Iterable[str] | None) -> bool:
     """Return whether statements, or a procedure that they name, appear to close connections."""
-    return bool(_TERMINATES.search(sql_of(statements)))
+    return bool(_CLOSES_CONNECTIONS.search(statements_as_sql_text(statements)))
 
 
 def check_username_and_password(source: Source, desired: Desired) -> Iterator[Finding]:
@@ -57,7 +57,7 @@ def check_username_and_password(source: Source, desired: Desired) -> Iterator[Fi
         if (field := _login_field_missing_from_files(s.content.by_file.values()))
     }
     for secret in (secret for secret in secrets if secret.name not in omitted):
-        yield from _check_service_files(source, secret)
+        yield from _check_services_get_username_and_password(source, secret)
     if not omitted:
         return
     lacks = " and ".join(f"{name} lacks the {field}" for name, field in omitted.items())
@@ -72,7 +72,9 @@ def check_username_and_password(source: Source, desired: Desired) -> Iterator[Fi
     yield Finding(Level.ERROR, ", ".join(f"secrets.{name}" for name in omitted), message, Exit.HELD)
 
 
-def _check_service_files(source: Source, secret: DesiredSecret) -> Iterator[Finding]:
+def _check_services_get_username_and_password(
+    source: Source, secret: DesiredSecret
+) -> Iterator[Finding]:
     """Report services whose files of a secret lack the username or the password."""
     contents = secret.content.by_file
     for mapping in secret.services:
@@ -131,6 +133,7 @@ def rounded_up_duration(seconds: float) -> str:
 
 
 # Former names, which are released.
+sql_of = statements_as_sql_text
 closes_connections = statements_close_connections
 check_whole_login = check_username_and_password
 check_rules = check_capabilities

@@ -30,10 +30,10 @@ def policy_rule_to_read_mount_ttls(source: Source) -> Rule:
 
 def max_ttl_of_role_mount(vault: Vault, source: Source) -> TtlLimit:
     """Return the limit of the mount that has a role."""
-    return _ttl_limit_of_mount(_mount_of(source), engine_ttls(vault, source).max_ttl)
+    return _ttl_limit_of_mount(_mount_of(source), ttls_of_role_mount(vault, source).max_ttl)
 
 
-def engine_ttls(vault: Vault, source: Source) -> RoleDocument:
+def ttls_of_role_mount(vault: Vault, source: Source) -> RoleDocument:
     """Return the TTLs of the mount that has a role; 0 for those that are not known."""
     return vault.leases.roles.effective_ttls(_mount_of(source), f"roles/{source.role_name}")
 

@@ -41,14 +41,14 @@ def group_into_read_units(sources: Iterable[Source]) -> tuple[ReadUnit, ...]:
             folders[folder].append(source)
     for folder, members in folders.items():
         units += (
-            _split_folder(folder, members)
+            _split_folder_into_read_units(folder, members)
             if len(members) >= MIN_SOURCES_TO_LIST
             else (ReadUnit((s,)) for s in members)
         )
     return tuple(units)
 
 
-def _split_folder(folder: Folder, sources: list[Source]) -> Iterable[ReadUnit]:
+def _split_folder_into_read_units(folder: Folder, sources: list[Source]) -> Iterable[ReadUnit]:
     ordered = sorted(sources, key=lambda source: source.place)
     parts = ceil(len(ordered) / MAX_SOURCES_PER_UNIT)
     bounds = [len(ordered) * number // parts for number in range(parts + 1)]

@@ -12,7 +12,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.servers.database_login import log_in, why_unreachable
+from bridge.servers.database_login import log_in, why_database_is_unreachable
 from tests.support.processes import Server, eventually, free_port
 
 pytestmark = pytest.mark.backends
@@ -48,7 +48,7 @@ def pgbouncer(require, postgres, run_directory):
         environ = {"PATH": f"{os.environ['PATH']}:/usr/sbin"}
         server = Server([*_AS_POSTGRES, "pgbouncer", str(folder / "ini")], folder / "log", environ)
         servers.callback(server.kill)
-        server.wait_until(lambda: not why_unreachable("127.0.0.1", port))
+        server.wait_until(lambda: not why_database_is_unreachable("127.0.0.1", port))
         return Precheck(engine=Engine.POSTGRESQL, host="127.0.0.1", port=port, database="postgres")
 
     postgres.execute(

@@ -16,7 +16,7 @@ from typing import Any, cast
 from urllib.parse import parse_qs, urlsplit
 
 from bridge.model.content.payload import Concealed
-from bridge.model.versions.labels import GOOD, INSTANCE, labels_of
+from bridge.model.versions.labels import GOOD, INSTANCE, identity_labels
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
@@ -161,7 +161,7 @@ class EngineStub(_Stub):
         for number in range(count):
             name = name_of(number)
             source = KvPath("", MOUNT, path_of(number, flat=flat))
-            labels = labels_of("default", name, Identity(source, _WRITTEN, 1, _WRITTEN))
+            labels = identity_labels("default", name, Identity(source, _WRITTEN, 1, _WRITTEN))
             labels = {**labels, GOOD: _GOOD}
             secret_id = self.swarm.create_secret(f"{name}_v1", Concealed(b"v"), labels)
             if services:

@@ -21,7 +21,7 @@ from bridge.report.vault_status.documents import (
     RowPage,
     SecretStatus,
     Version,
-    parse,
+    parse_status_document,
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
@@ -44,15 +44,17 @@ def verdicts_on(answer, documents, heartbeat):
         current = None
     else:
         wanted = current = Version(printed["version"], answer["created"])
-    index = parse(Index, documents[INDEX])
+    index = parse_status_document(Index, documents[INDEX])
     names = index.paths[printed["path"]]
     instance = InstanceDocuments(
         folder="secret/bridge-status/shop-bridge",
-        heartbeat=parse(HeartbeatDocument, heartbeat),
+        heartbeat=parse_status_document(HeartbeatDocument, heartbeat),
         age=1.0,
         answered=True,
         index=index,
-        secrets={name: parse(SecretStatus, documents[SECRETS + name]) for name in names},
+        secrets={
+            name: parse_status_document(SecretStatus, documents[SECRETS + name]) for name in names
+        },
     )
     goal = WaitGoal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
     return wait_verdicts(goal, instance)
@@ -78,7 +80,7 @@ def kind_of(path):
 )
 def test_a_document_parses_whole(release, path):
     data = RECORDS[release]["documents"][path]
-    document = parse(kind_of(path), data)
+    document = parse_status_document(kind_of(path), data)
     assert document is not None
     assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
 

@@ -21,7 +21,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
@@ -126,7 +126,7 @@ class Sidecar(Bench):
 
     def status(self):
         """Return the exit code of `status`, and its advice for each secret."""
-        swarm, now = with_kinds(self.look(), self.desired.rollout), self.clock()
+        swarm, now = with_service_kinds(self.look(), self.desired.rollout), self.clock()
         world = World(infer_vault_view(self.desired, swarm, now, {}), swarm)
         plan = decide(self.desired, world, Memory(), now)
         advice = {

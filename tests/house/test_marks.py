@@ -8,7 +8,7 @@ RAW = {
     "asides",
     "quarantine_for",
     "blocked_rollout_to",
-    "open_record",
+    "open_rollout_record",
     "record_of_unproved_rollout",
     "record_of_rollout_without_tasks",
 }

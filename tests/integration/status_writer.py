@@ -20,7 +20,7 @@ from bridge.model.configuration.settings import (
     VaultSettings,
 )
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.versions.labels import GOOD, labels_of
+from bridge.model.versions.labels import GOOD, identity_labels
 from bridge.publish.vault_status.writer import StatusWriter
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
@@ -87,7 +87,7 @@ class Scene:
 
     def world(self, tasks=None):
         document = parse_kv_metadata(self.metadata())
-        labels = labels_of(self.desired.instance, "db", self.path.current(document, 0)[1])
+        labels = identity_labels(self.desired.instance, "db", self.path.current(document, 0)[1])
         secret = DockerSecret("id-db_v1", "db_v1", 0.0, {**labels, GOOD: PATH_CREATED})
         service = service_of("api", "db_v1", update_started=0.0)
         return world_of({self.path: document}, [secret], [service], tasks)

@@ -19,7 +19,7 @@ from bridge.leader.lease import LeaderLease, read_lease_holder
 from bridge.loop.controller import Loop
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease_config_name
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, leader_lease_config_name
 from bridge.model.cycle.memory import Result
 from bridge.servers.swarm import Swarm
 from tests.support.bridges import BridgeService
@@ -199,7 +199,7 @@ def test_leader_whose_task_was_killed_is_replaced_at_once(lab: Lab) -> None:
 def _lease_held_by(swarm: Swarm, instance: str, holder: LeaderLeaseHolder) -> LeaderLease:
     """Make ``holder`` the leader of an otherwise unused instance; return a standby's lease."""
     held = replace(holder, id="as held by it")
-    swarm.create_config(lease_config_name(instance), b"-", {HOLDER_LABEL: held.write()})
+    swarm.create_config(leader_lease_config_name(instance), b"-", {HOLDER_LABEL: held.write()})
     return LeaderLease(swarm, instance=instance, ttl=YEAR)
 
 

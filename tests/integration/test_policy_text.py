@@ -13,8 +13,8 @@ from bridge.model.reporting.findings import missing_rules_suffix
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy, policy_text
 from bridge.report.policy.rules import (
+    bridge_token_policies,
     policy_hcl,
-    policy_parts,
     setup_commands,
     setup_writes,
     source_rules,
@@ -102,7 +102,7 @@ def test_the_policy_for_3000_paths_is_written_in_parts(tmp_path):
     assert (
         len(policy_hcl(*configuration))
         > 2**20
-        > max(map(len, policy_parts(*configuration).values()))
+        > max(map(len, bridge_token_policies(*configuration).values()))
     )
     assert setup_commands(*configuration)[1].endswith(
         "--part 2 | vault policy write swarm-bridge.part-2 -"

@@ -49,7 +49,7 @@ def _prune(target: SecretTarget, swarm: SwarmView, retain: Retain, _now: float) 
 def _unprotected() -> Iterator[None]:
     with (
         patch("bridge.decide.rollout.upkeep.plan_pruning", _prune),
-        patch.object(SwarmView, "needed_ids", property(_in_specs)),
+        patch.object(SwarmView, "needed_secret_ids", property(_in_specs)),
     ):
         yield
 

@@ -144,7 +144,7 @@ class Site(Bench):
 
     def credentials(self):
         swarm = self.look()
-        return [v for v in swarm.versions if v.leased and v.id in swarm.running_ids]
+        return [v for v in swarm.versions if v.leased and v.id in swarm.secret_ids_of_running_tasks]
 
     def works(self, version):
         if version.leased.serial:

@@ -64,6 +64,6 @@ def test_bad_version_is_still_found_once_the_credential_is_replaced(action: str)
     model.time_passes(15)
     model.resume_all()
     model.seconds_pass(100)
-    assert newest(model, "key").failed_services
+    assert newest(model, "key").failed_service_ids
     assert newest(model, "key").id not in model.look().services_by_secret
     assert model.is_reported_synced("db"), model.plan.holds

@@ -33,7 +33,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Life, RoleDocument, Unreadable
-from bridge.model.versions.labels import GOOD, NO_TASK, labels_of
+from bridge.model.versions.labels import GOOD, NO_TASK, identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.database.source import DatabaseRole
@@ -76,7 +76,7 @@ def secret_of(
     age: float = 1e6,
 ) -> DockerSecret:
     """Return the Docker secret that mirrors a version, with further labels."""
-    base_labels = labels_of(instance, name, identity(version, path, born))
+    base_labels = identity_labels(instance, name, identity(version, path, born))
     docker_name = docker_name or f"{name}_v{version}"
     return DockerSecret(
         f"id-{docker_name}", docker_name, NOW - age, {**base_labels, **(labels or {})}
@@ -242,7 +242,7 @@ def generation_secret(
 ) -> DockerSecret:
     """Return the Docker secret of a generation, by default a good one."""
     named = Identity(role, ROLE_PATH_CREATED, number, timestamp(NOW - age))
-    base_labels = labels_of("default", name, named)
+    base_labels = identity_labels("default", name, named)
     base_labels |= lease_labels(
         f"{role.lease_prefix}{name}-{number}", f"accessor-{name}-{number}", "shop"
     )

@@ -46,7 +46,7 @@ from bridge.model.versions.labels import (
     ROLL,
     UNUSED,
     USER,
-    labels_of,
+    identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.report.http.answers import BridgeState
@@ -273,7 +273,7 @@ class Scene:
     def _add_version(
         self, name: str, identity: Identity, created: float, own: Mapping[str, str]
     ) -> None:
-        labels = labels_of("production", name, identity) | dict(own)
+        labels = identity_labels("production", name, identity) | dict(own)
         docker_name = f"{name}_v{identity.version}"
         kept = {key: value for key, value in labels.items() if value}
         self.docker.append(DockerSecret(f"id-{docker_name}", docker_name, created, kept))

@@ -13,7 +13,7 @@ from typing import Any
 
 from docker.errors import NotFound
 
-from bridge.model.configuration.settings import name_in_vault
+from bridge.model.configuration.settings import vault_policy_and_role_name
 from tests.support.images import CommandFailed, docker
 from tests.support.lab import ROOT, Lab
 from tests.support.processes import eventually
@@ -79,7 +79,7 @@ class BridgeStack:
         if init is None:
             self._make_secrets(ca)
         else:
-            self.role = f"auth/approle/role/{name_in_vault(lab.name('bridge'))}"
+            self.role = f"auth/approle/role/{vault_policy_and_role_name(lab.name('bridge'))}"
             self._run_init(ca, init)
         self._written = init is not None
 

@@ -199,7 +199,7 @@ def _ask_for_users(desired: Desired, world: World, memory: Memory) -> None:
     view = world.swarm
     for secret in view.secrets:
         view.is_used(secret.id, view.lost_tasks)
-        assert (secret.id in view.live_ids) == (secret.id in view.used_ids)
+        assert (secret.id in view.secret_ids_of_live_tasks) == (secret.id in view.used_secret_ids)
         assert len(view.services_by_secret.get(secret.id, ())) in (0, 1, 2)
 
 

@@ -15,13 +15,18 @@ from bridge import encode
 from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init import environment, networks
 from bridge.cli.init import stack as init_stack
-from bridge.cli.init.existing_login import ExistingLogin, find_login, names_in_stack, swarm_of
+from bridge.cli.init.existing_login import (
+    ExistingLogin,
+    find_existing_login,
+    login_secret_names_in_stack_file,
+    operator_swarm_client,
+)
 from bridge.cli.init.questions import (
     MACHINE,
     METHODS,
     STACK,
     InitOptions,
-    absolute,
+    absolute_path_or_empty,
     collect_answers,
     on_terminal,
 )
@@ -210,34 +215,36 @@ def init(options: Options, /, **given: Any) -> None:
     init_options = environment.with_environment_answers(InitOptions(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
     stack_file = init_stack.stack_file_of(Path(options.config))
-    init_options = networks.with_networks(init_options, answers, stack_file)
-    networks.warn_of_loopback(answers)
+    init_options = networks.with_external_networks(init_options, answers, stack_file)
+    networks.warn_of_loopback_vault_address(answers)
     login = ExistingLogin()
     if init_options.existing:
         _advise_on_keeping_policy_name(configuration)
         stack = init_stack.stack_name(Path(options.config), answers, init_options)
-        login = find_login(configuration, answers, init_options.docker_prefix, stack)
+        login = find_existing_login(configuration, answers, init_options.docker_prefix, stack)
     # This may refuse a path, so it comes before any write.
-    output = _output_document(options.config, answers, init_options, configuration, login)
+    output = _init_result_json(options.config, answers, init_options, configuration, login)
     launcher = init_stack.launcher_for(Path(options.config), answers, init_options)
     modes: dict[Path, int] = {}
     if launcher:
-        init_stack.move_to_guard(launcher, init_options)
+        init_stack.replace_haproxy_with_guard_if_requested(launcher, init_options)
         stack_files, modes = init_stack.stack_files_to_write(
             launcher, answers, init_options, configuration
         )
         files |= stack_files
     steps: list[str] = []
     if init_options.apply:
-        if answers.stack and not login.lacks("secret_id"):
+        if answers.stack and not login.lacks_credential_part("secret_id"):
             init_options = replace(init_options, to_docker_secrets=True)  # the login is there
-        with _open_vault_setup_for(configuration, answers, init_options) as grant:
+        with _open_vault_setup_with_admin_token(configuration, answers, init_options) as grant:
             warnings = mount_warnings(grant.admin, configuration, existing=init_options.existing)
             say("\n".join([*grant.preview_lines(), *warnings]), err=True)
             written = _write_files(files, init_options, modes)
-            if _confirm_write(grant, init_options):
+            if _confirm_writes_if_any(grant, init_options):
                 grant.carry_out(lambda line: say(line, err=True))
-            steps = list(_login_steps(grant, answers, init_options, configuration, login))
+            steps = list(
+                _login_summary_and_next_steps(grant, answers, init_options, configuration, login)
+            )
     elif init_options.to_docker_secrets:
         raise click.UsageError("--docker-secrets needs --apply")
     else:
@@ -256,7 +263,7 @@ def init(options: Options, /, **given: Any) -> None:
         say("\n".join(["", *map(encode.comment, next_steps)]))
 
 
-def _login_steps(
+def _login_summary_and_next_steps(
     grant: PendingVaultSetup,
     answers: Answers,
     given: InitOptions,
@@ -267,7 +274,7 @@ def _login_steps(
     from bridge.cli.init.grant import SECRET_ID
     from bridge.keys.durations import duration_text
     from bridge.report.policy.rules import login_command, namespace_commands
-    from bridge.setup.stack import PREFIX, docker_secrets
+    from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 
     vault = configuration.settings.vault
     page = "docs/how-to/rotate-its-own-credential.md"
@@ -287,9 +294,13 @@ def _login_steps(
             yield f"Rotations stop then, unless you replace it: {page}"
         else:
             yield f"Login: an AppRole secret id that does not expire. To rotate it: {page}"
-    names = docker_secrets(answers, given.docker_prefix or PREFIX) if answers.stack else {}
+    names = (
+        login_secret_names_by_purpose(answers, given.docker_prefix or PREFIX)
+        if answers.stack
+        else {}
+    )
     for part, name in names.items():
-        if login.lacks(part) and not (given.to_docker_secrets and part in files):
+        if login.lacks_credential_part(part) and not (given.to_docker_secrets and part in files):
             create_command = encode.shell(
                 "docker", "secret", "create", name, files.get(part, "FILE")
             )
@@ -313,7 +324,7 @@ def _answers_and_configuration(
 ) -> tuple[Answers, Configuration, dict[Path, str]]:
     """Return the answers, the configuration, and its file's text if that has to be written."""
     from bridge.setup.first_config import config_text
-    from bridge.setup.stack import PREFIX, docker_secrets
+    from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 
     folder = Path(options.config).absolute().parent
     if given.existing:
@@ -324,7 +335,7 @@ def _answers_and_configuration(
         answers = answers_from_configuration(
             configuration,
             run_as=given.run_as,
-            ca=absolute(given.ca),
+            ca=absolute_path_or_empty(given.ca),
             docker_host=given.docker_host,
         )
         if given.apply and answers.ca == "FILE":
@@ -332,13 +343,15 @@ def _answers_and_configuration(
         answers = replace(answers, folder=str(folder)) if answers.stack else answers
         if answers.stack and not given.docker_prefix:
             # A stack that is written again, as for --publish, must not lose its login.
-            names = names_in_stack(init_stack.stack_file_of(Path(options.config)))
+            names = login_secret_names_in_stack_file(init_stack.stack_file_of(Path(options.config)))
             answers = replace(answers, names_in_stack=names)
         return _with_connection_settings(answers, given), configuration, {}
     answers = _with_connection_settings(collect_answers(given, folder), given)
     if answers.stack:
         stack = init_stack.stack_name(Path(options.config), answers, given)
-        own_secrets = tuple(docker_secrets(answers, given.docker_prefix or PREFIX).values())
+        own_secrets = tuple(
+            login_secret_names_by_purpose(answers, given.docker_prefix or PREFIX).values()
+        )
         answers = replace(answers, own_service=f"{stack}_bridge", own_secrets=own_secrets)
     text = config_text(answers)
     return answers, _parse_configuration(text), {Path(options.config): text}
@@ -346,17 +359,17 @@ def _answers_and_configuration(
 
 def _with_connection_settings(answers: Answers, given: InitOptions) -> Answers:
     """Add the published port, and the connection settings that `docker` and `vault` would use."""
-    from bridge.config.docker_context import current_engine
+    from bridge.config.docker_context import docker_settings_from_environment
 
     override = {"DOCKER_HOST": given.docker_host} if given.docker_host else {}
-    keys, _ = current_engine({**os.environ, **override})
+    keys, _ = docker_settings_from_environment({**os.environ, **override})
     host = keys.pop("host", answers.docker_host)
-    vault = environment.connection_keys()
-    if given.networks and environment.has_another_address(answers.address):
+    vault = environment.server_name_and_proxy_settings()
+    if given.networks and environment.environment_names_other_vault_address(answers.address):
         vault.pop("proxy", None)  # it leads to the operator's address
     if not answers.stack:
-        vault |= environment.client_certificate()
-    elif environment.client_certificate() and not given.existing:
+        vault |= environment.client_certificate_settings()
+    elif environment.client_certificate_settings() and not given.existing:
         say(
             "Note: the bridge does not get your client certificate. Add one to the stack's secrets,"
             " and set `vault.cert_file` and `vault.key_file`.",
@@ -401,7 +414,7 @@ def _write_files(files: dict[Path, str], given: InitOptions, modes: dict[Path, i
     existing = [
         str(file)
         for file in to_write
-        if os.path.lexists(file) and not init_stack.is_first_launcher(file)
+        if os.path.lexists(file) and not init_stack.is_running_launcher_without_stack(file)
     ]
     if existing and given.existing and not given.force:
         say(f"{', '.join(existing)}: already exists, and was left unchanged", err=True)
@@ -420,20 +433,20 @@ def _write_files(files: dict[Path, str], given: InitOptions, modes: dict[Path, i
 
 
 @contextmanager
-def _open_vault_setup_for(
+def _open_vault_setup_with_admin_token(
     configuration: Configuration, answers: Answers, given: InitOptions
 ) -> Iterator[PendingVaultSetup]:
     """Yield the pending writes to Vault."""
-    from bridge.cli.init.grant import open_vault_setup, token_of
+    from bridge.cli.init.grant import open_vault_setup, read_admin_token
 
-    vault = networks.operators_connection(configuration.settings.vault, answers, given)
+    vault = networks.vault_settings_for_operator(configuration.settings.vault, answers, given)
     if given.has_token_option:
-        token = token_of(given.admin_token_file, given.admin_token_env)
+        token = read_admin_token(given.admin_token_file, given.admin_token_env)
     else:
         token = environment.operator_token(vault.address)
     with (
         _open_credential_store(configuration, answers, given) as store,
-        networks.advising_network_option(vault, answers),
+        networks.suggest_network_option_on_error(vault, answers),
         open_vault_setup(
             configuration, token, store, answers.ca, force=given.force, connection=vault
         ) as grant,
@@ -448,7 +461,7 @@ def _open_credential_store(
     """Yield the files or the Docker secrets that get the bridge's credential."""
     from bridge.cli.init.grant import FileCredentialStore, SwarmCredentialStore
     from bridge.cli.init.questions import credential_files
-    from bridge.setup.stack import PREFIX, docker_secrets
+    from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 
     if not given.to_docker_secrets:
         names = {part: Path(answers.folder) / part for part in ("role_id", "secret_id")}
@@ -458,9 +471,11 @@ def _open_credential_store(
         return
     if not answers.stack:
         raise click.UsageError("--docker-secrets needs --run-as stack")
-    with closing(swarm_of(answers)) as swarm:
+    with closing(operator_swarm_client(answers)) as swarm:
         warnings = list(_hand_made_name_clash_warnings(answers, swarm.secrets()))
-        yield SwarmCredentialStore(swarm, docker_secrets(answers, given.docker_prefix or PREFIX))
+        yield SwarmCredentialStore(
+            swarm, login_secret_names_by_purpose(answers, given.docker_prefix or PREFIX)
+        )
     for warning in warnings:  # after the policies, which would scroll them away
         say(warning, err=True)
 
@@ -470,12 +485,12 @@ def _hand_made_name_clash_warnings(
 ) -> Iterator[str]:
     """Yield a warning for each new entry whose name belongs to a hand-made Docker secret."""
     from bridge.model.versions.labels import INSTANCE
-    from bridge.model.versions.names import is_hand_made
+    from bridge.model.versions.names import is_named_like_hand_made_version
 
     specs = (secret["Spec"] for secret in secrets)
     hand_made = sorted(spec["Name"] for spec in specs if INSTANCE not in (spec.get("Labels") or {}))
     for entry in (*answers.secrets, *answers.databases):
-        taken = [name for name in hand_made if is_hand_made(entry.name, name)]
+        taken = [name for name in hand_made if is_named_like_hand_made_version(entry.name, name)]
         if taken and entry.name not in answers.own_secrets:
             yield (
                 f"Warning: the name {entry.name} belongs to the hand-made {', '.join(taken)}. If"
@@ -484,7 +499,7 @@ def _hand_made_name_clash_warnings(
             )
 
 
-def _confirm_write(grant: PendingVaultSetup, given: InitOptions) -> bool:
+def _confirm_writes_if_any(grant: PendingVaultSetup, given: InitOptions) -> bool:
     """Return whether to write, after asking on a terminal. Raises ``click.Abort`` on a no."""
     if grant.writes_something and on_terminal() and not given.yes:
         click.confirm("Write this?", abort=True, err=True)
@@ -494,7 +509,7 @@ def _confirm_write(grant: PendingVaultSetup, given: InitOptions) -> bool:
 # --- output ---------------------------------------------------------------------------------------
 
 
-def _output_document(
+def _init_result_json(
     config: str,
     answers: Answers,
     given: InitOptions,
@@ -503,7 +518,12 @@ def _output_document(
 ) -> dict[str, Any]:
     """Return the policies, commands and stack as a document for ``--json``."""
     from bridge.report.policy import rules as written
-    from bridge.setup.stack import PREFIX, docker_secrets, secret_commands, stack_text
+    from bridge.setup.stack import (
+        PREFIX,
+        commands_to_create_login_secrets,
+        login_secret_names_by_purpose,
+        stack_text,
+    )
 
     desired, vault = configuration.desired, configuration.settings.vault
     output: dict[str, Any] = {
@@ -512,8 +532,14 @@ def _output_document(
     }
     if answers.stack:
         prefix = given.docker_prefix or PREFIX
-        by_part = zip(docker_secrets(answers), secret_commands(answers, prefix), strict=True)
-        output["docker_secrets"] = [line for part, line in by_part if login.lacks(part)]
+        by_part = zip(
+            login_secret_names_by_purpose(answers),
+            commands_to_create_login_secrets(answers, prefix),
+            strict=True,
+        )
+        output["docker_secrets"] = [
+            line for part, line in by_part if login.lacks_credential_part(part)
+        ]
         output["stack"] = stack_text(
             answers, prefix, Path(config).name, guard=given.guard, networks=given.networks
         )

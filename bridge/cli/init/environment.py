@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from bridge.cli.init.questions import STACK, InitOptions, absolute, with_first_answers
+from bridge.cli.init.questions import (
+    STACK,
+    InitOptions,
+    absolute_path_or_empty,
+    ask_for_address_auth_and_run_as,
+)
 from bridge.cli.output import say
 
 if TYPE_CHECKING:
@@ -25,7 +30,7 @@ def _read_vault_variables() -> VaultVariables:
 
 def with_environment_answers(given: InitOptions) -> InitOptions:
     """Return the options with the first answers, and name the variables that have no effect."""
-    from bridge.keys.vault_variables import TOKEN, ignored_proxy
+    from bridge.keys.vault_variables import TOKEN, warning_if_http_proxy_is_ignored
 
     variables = _read_vault_variables()
     settings = variables.settings
@@ -40,7 +45,7 @@ def with_environment_answers(given: InitOptions) -> InitOptions:
     messages = list(variables.ignored_variable_warnings(answered))
     address = given.address or settings.get("address", "")
     namespace = given.namespace or settings.get("namespace", "")
-    given = with_first_answers(replace(given, address=address, namespace=namespace))
+    given = ask_for_address_auth_and_run_as(replace(given, address=address, namespace=namespace))
     if ca and not given.ca:
         if given.run_as == STACK and Path(ca).is_dir():
             why = "a stack gets its CA as one Docker secret, so give a file with --ca"
@@ -48,7 +53,9 @@ def with_environment_answers(given: InitOptions) -> InitOptions:
         else:
             given = replace(given, ca=ca)
     messages += _missing_tls_file_messages(variables, answered)
-    for message in filter(None, (*messages, ignored_proxy(variables, given.address))):
+    for message in filter(
+        None, (*messages, warning_if_http_proxy_is_ignored(variables, given.address))
+    ):
         say(f"Note: {message}.", err=True)
     return given
 
@@ -62,7 +69,7 @@ def _missing_tls_file_messages(variables: VaultVariables, answered: set[str]) ->
             yield f"${variable} names {file}, which is not here: {advice}"
 
 
-def connection_keys() -> dict[str, str]:
+def server_name_and_proxy_settings() -> dict[str, str]:
     """Return the server name and the proxy as keys below ``vault``. Raises ``click.UsageError``."""
     variables = _read_vault_variables()
     settings = variables.settings
@@ -72,7 +79,7 @@ def connection_keys() -> dict[str, str]:
     return {key: settings[key] for key in ("tls_server_name", "proxy") if key in settings}
 
 
-def has_another_address(address: str) -> bool:
+def environment_names_other_vault_address(address: str) -> bool:
     """Return whether the operator's variables name an address, and not this one."""
     return _read_vault_variables().settings.get("address", address).rstrip("/") != address.rstrip(
         "/"
@@ -94,26 +101,30 @@ def operator_token(address: str) -> str:
         raise click.UsageError(
             f"{refusal}, since $VAULT_ADDR is not set. {with_sudo_hint(advice, os.environ)}"
         )
-    if has_another_address(address):
+    if environment_names_other_vault_address(address):
         raise click.UsageError(
             f"{refusal}, since ${variable} names another address. Name a token with {options}."
             " If that is Vault's address inside the swarm, name its network with --network instead"
         )
     try:
-        return find_token(variables.under_vault_names, variables.tool)
+        return find_token(variables.environment_under_vault_names, variables.tool)
     except LoginRefused as error:
         raise click.UsageError(
             f"--apply needs an administrator's token: {error}. Or name one with {options}"
         ) from None
 
 
-def without_unused_agent() -> dict[str, str]:
+def environment_without_unused_agent_address() -> dict[str, str]:
     """Return the environment without an agent's address, if it has the server's too."""
     unused = _read_vault_variables().unused_address
     return {name: value for name, value in os.environ.items() if name != unused}
 
 
-def client_certificate() -> dict[str, str]:
+def client_certificate_settings() -> dict[str, str]:
     """Return the files of the operator's client certificate as keys below ``vault``."""
     settings = _read_vault_variables().settings
-    return {key: absolute(settings[key]) for key in ("cert_file", "key_file") if key in settings}
+    return {
+        key: absolute_path_or_empty(settings[key])
+        for key in ("cert_file", "key_file")
+        if key in settings
+    }

@@ -40,14 +40,14 @@ class ExistingLogin:
         """Whether its role was created. A certificate or a JWT alone may be older than that."""
         return self.is_deployed or "secret_id" in self.parts
 
-    def lacks(self, part: str) -> bool:
+    def lacks_credential_part(self, part: str) -> bool:
         """Return whether a part has yet to be stored."""
         if part == "secret_id" and self.is_deployed and "role_id" in self.parts:
             return False  # a bridge that rotates its own has it under another name
         return part not in self.parts
 
 
-def names_in_stack(stack_file: Path) -> dict[str, str]:
+def login_secret_names_in_stack_file(stack_file: Path) -> dict[str, str]:
     """Return the Docker secrets that a stack file names for the login, by their purpose."""
     from bridge.setup.stack import PREFIX
     from bridge.sidecar.stack_file import read_stack
@@ -59,7 +59,7 @@ def names_in_stack(stack_file: Path) -> dict[str, str]:
     return {}
 
 
-def swarm_of(answers: Answers) -> Swarm:
+def operator_swarm_client(answers: Answers) -> Swarm:
     """Return a client for the operator's engine. Raises ``click.UsageError``."""
     from bridge.keys.values import docker_host
     from bridge.model.configuration.settings import DockerSettings
@@ -72,18 +72,18 @@ def swarm_of(answers: Answers) -> Swarm:
     return Swarm(DockerSettings(host, plaintext=False, **answers.docker_tls))
 
 
-def find_login(
+def find_existing_login(
     configuration: Configuration, answers: Answers, prefix: str, stack: str
 ) -> ExistingLogin:
     """Look for the login in the swarm, or for a bridge without the stack in its files."""
-    from bridge.setup.stack import PREFIX, docker_secrets
+    from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 
     if not answers.stack:
         files = credential_files(configuration.settings.vault.auth)
         return ExistingLogin(frozenset(part for part in files if os.path.lexists(files[part])))
-    names = docker_secrets(answers, prefix or PREFIX)
+    names = login_secret_names_by_purpose(answers, prefix or PREFIX)
     try:
-        with closing(swarm_of(answers)) as swarm:
+        with closing(operator_swarm_client(answers)) as swarm:
             secrets = {secret["Spec"]["Name"] for secret in swarm.secrets()}
             services = {service["Spec"]["Name"] for service in swarm.services()}
     except (SwarmError, click.UsageError):

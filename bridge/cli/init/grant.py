@@ -200,15 +200,15 @@ def open_vault_setup(
             another role.
         VaultError: Vault gives no usable answer, or denies the request.
     """
-    from bridge.report.policy.rules import login_role, setup_writes
+    from bridge.report.policy.rules import login_role_path, setup_writes
     from bridge.servers.vault.admin import VaultAdminClient
 
     vault = configuration.settings.vault
-    role = login_role(vault) if vault.auth.secret_id else ""
+    role = login_role_path(vault) if vault.auth.secret_id else ""
     connection = connection or replace(vault, ca_file=ca)
     with _suggest_ca_option_on_error(ca), closing(VaultAdminClient(connection, token)) as admin:
         wanted = setup_writes(configuration.desired, vault)
-        new, existing = _compare_with_vault(admin, wanted)
+        new, existing = _split_into_new_and_existing_writes(admin, wanted)
         missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
         data = b""
         if isinstance(store, SwarmCredentialStore) and ca:
@@ -248,7 +248,7 @@ def _suggest_ca_option_on_error(ca: str) -> Iterator[None]:
         raise
 
 
-def _compare_with_vault(
+def _split_into_new_and_existing_writes(
     admin: VaultAdminClient, wanted: tuple[VaultWrite, ...]
 ) -> tuple[tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]]]:
     """Return the writes that are new, and the existing ones with their differing fields."""
@@ -274,7 +274,7 @@ def _credential_parts_to_write(
     return ROLE_ID, SECRET_ID
 
 
-def token_of(file: str, variable: str) -> str:
+def read_admin_token(file: str, variable: str) -> str:
     """Return the token that an option names. Raises ``click.UsageError``, without the token."""
     if bool(file) == bool(variable):
         raise click.UsageError("give either --admin-token-file or --admin-token-env")
@@ -288,6 +288,7 @@ def token_of(file: str, variable: str) -> str:
 
 
 # Former names, which are released.
+token_of = read_admin_token
 Differs = ConflictsWithExisting
 Place = CredentialStore
 Files = FileCredentialStore

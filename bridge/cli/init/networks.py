@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from bridge.setup.first_config import Answers
 
 
-def with_networks(given: InitOptions, answers: Answers, stack_file: Path) -> InitOptions:
+def with_external_networks(given: InitOptions, answers: Answers, stack_file: Path) -> InitOptions:
     """Return the options with all external networks of the bridge. Raises ``click.UsageError``."""
     if not answers.stack:
         if given.networks:
@@ -56,7 +56,7 @@ def _external_networks(stack_file: Path) -> tuple[str, ...]:
     return ()
 
 
-def warn_of_loopback(answers: Answers) -> None:
+def warn_of_loopback_vault_address(answers: Answers) -> None:
     """Warn of an address that works for `init`, and that `deploy` will refuse."""
     from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
 
@@ -64,7 +64,7 @@ def warn_of_loopback(answers: Answers) -> None:
         say(f"Warning: the bridge will not reach {answers.address}: {LOOPBACK_ADVICE}.", err=True)
 
 
-def operators_connection(
+def vault_settings_for_operator(
     vault: VaultSettings, answers: Answers, given: InitOptions
 ) -> VaultSettings:
     """Return the settings with which `init` itself reaches Vault."""
@@ -73,12 +73,12 @@ def operators_connection(
     vault = replace(vault, ca_file=answers.ca)
     if not answers.stack:
         return vault
-    certificate = environment.client_certificate()  # the bridge's exists only in its tasks
+    certificate = environment.client_certificate_settings()  # the bridge's exists only in its tasks
     cert, key = certificate.get("cert_file", ""), certificate.get("key_file", "")
     vault = replace(vault, cert_file=cert, key_file=key)
-    if not (given.networks and environment.has_another_address(answers.address)):
+    if not (given.networks and environment.environment_names_other_vault_address(answers.address)):
         return vault
-    own = vault_from_environment(environment.without_unused_agent())
+    own = vault_from_environment(environment.environment_without_unused_agent_address())
     say(f"Vault: reached at {own.address}; the bridge will use {vault.address}", err=True)
     if own.ca_file and Path(own.ca_file).exists():
         vault = replace(vault, ca_file=own.ca_file)
@@ -86,7 +86,7 @@ def operators_connection(
 
 
 @contextmanager
-def advising_network_option(vault: VaultSettings, answers: Answers) -> Iterator[None]:
+def suggest_network_option_on_error(vault: VaultSettings, answers: Answers) -> Iterator[None]:
     """Replace the advice to correct ``vault.address``, which may be right inside the swarm."""
     try:
         yield

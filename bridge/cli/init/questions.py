@@ -74,7 +74,7 @@ class InitOptions:
         return bool(self.write_stack or self.publish or self.guard)
 
 
-def with_first_answers(given: InitOptions) -> InitOptions:
+def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
     """Return the options with Vault's address, the login, and how the bridge runs.
 
     Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
@@ -112,7 +112,7 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
     from bridge.setup.first_config import Answers, InitialSecret
 
     terminal = on_terminal()
-    given = with_first_answers(given)
+    given = ask_for_address_auth_and_run_as(given)
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
     mount = given.mount or (
@@ -139,7 +139,7 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
         method=given.auth,
         auth_mount=given.auth_mount,
         role=given.role or defaults.role,
-        ca=absolute(given.ca),
+        ca=absolute_path_or_empty(given.ca),
         instance=given.instance or defaults.instance,
         stack=given.run_as == STACK,
         folder=str(folder),
@@ -157,7 +157,7 @@ def on_terminal() -> bool:
     return sys.stdin.isatty()
 
 
-def absolute(file: str) -> str:
+def absolute_path_or_empty(file: str) -> str:
     """Return a file's absolute path; empty if there is no file."""
     return str(Path(file).absolute()) if file else ""
 
@@ -253,6 +253,7 @@ def _auth_method_and_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str],
 
 
 # Former names, which are released.
+absolute = absolute_path_or_empty
 Given = InitOptions
 answers_to = collect_answers
 refuse_answers = refuse_conflicting_options

@@ -51,7 +51,11 @@ def stack_name(config: Path, answers: Answers, given: InitOptions) -> str:
     if given.stack_name:
         return given.stack_name
     present = _running_launcher()
-    if present and present.config == config.absolute() and not is_first_launcher(present.file):
+    if (
+        present
+        and present.config == config.absolute()
+        and not is_running_launcher_without_stack(present.file)
+    ):
         return present.stack
     name = "bridge" if answers.instance == "default" else f"bridge-{answers.instance}"
     return re.sub(r"[^\w-]", "-", name)
@@ -63,7 +67,7 @@ def _running_launcher() -> Launcher | None:
     return Launcher.of(os.environ) if was_started_by_launcher() else None
 
 
-def is_first_launcher(file: Path) -> bool:
+def is_running_launcher_without_stack(file: Path) -> bool:
     """Return whether a file is the running launcher of `make install`, which has no stack yet."""
     present = _running_launcher()
     if present is None or present.file != file.absolute() or present.stack != "bridge":
@@ -93,10 +97,10 @@ def has_guard(stack_file: Path) -> bool:
     """Return whether a stack file exists, and has the guard."""
     from bridge.sidecar.guarding import is_guarded
 
-    return is_guarded(_text_of(stack_file))
+    return is_guarded(_file_text_or_empty(stack_file))
 
 
-def _text_of(file: Path) -> str:
+def _file_text_or_empty(file: Path) -> str:
     from bridge.runtime.text_files import decode, read_bytes
 
     with suppress(OSError, ValueError):
@@ -104,18 +108,18 @@ def _text_of(file: Path) -> str:
     return ""
 
 
-def _keeps_existing_stack_edits(given: InitOptions) -> bool:
+def _should_add_guard_by_editing_stack(given: InitOptions) -> bool:
     return given.guard and given.existing and not given.force
 
 
-def move_to_guard(launcher: Launcher, given: InitOptions) -> None:
+def replace_haproxy_with_guard_if_requested(launcher: Launcher, given: InitOptions) -> None:
     """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
     from bridge.sidecar.guarding import stack_with_guard
 
     file = launcher.stack_file
-    if not _keeps_existing_stack_edits(given) or not file.exists() or has_guard(file):
+    if not _should_add_guard_by_editing_stack(given) or not file.exists() or has_guard(file):
         return
-    present = _text_of(file)
+    present = _file_text_or_empty(file)
     text = stack_with_guard(present)
     if text is None:
         raise click.UsageError(
@@ -166,7 +170,7 @@ def stack_files_to_write(
         )
         if not token.exists():
             contents[token] = secrets.token_urlsafe(32)
-    elif _keeps_existing_stack_edits(given) and has_guard(file):
+    elif _should_add_guard_by_editing_stack(given) and has_guard(file):
         del contents[file]  # it is as it was asked for, with the operator's edits
     return contents, {launcher.file: MODE, token: 0o600}
 
@@ -210,4 +214,5 @@ def _next_steps_for_aliases(answers: Answers, program: str) -> Iterator[str]:
 
 
 # Former names, which are released.
+move_to_guard = replace_haproxy_with_guard_if_requested
 files = stack_files_to_write

@@ -44,7 +44,7 @@ def list_command(
     if as_csv and options.as_json:
         raise click.UsageError("choose one of --csv and --json")
     from bridge.cli.inventory.reader import read_listings
-    from bridge.cli.wait.environment import connect
+    from bridge.cli.wait.environment import open_vault_with_user_token
     from bridge.report.vault_status import inventory_output
     from bridge.report.vault_status.inventory import (
         listings_exit_code,
@@ -52,7 +52,7 @@ def list_command(
         with_only_overdue_rows,
     )
 
-    with connect(os.environ) as vault:
+    with open_vault_with_user_token(os.environ) as vault:
         listings, now = read_listings(vault, prefixes, instances)
     if overdue:
         for note in inventory_output.notes_on_max_age(listings):

@@ -27,7 +27,7 @@ from bridge.report.vault_status.documents import (
     Index,
     RowPage,
     SecretStatus,
-    parse,
+    parse_status_document,
 )
 from bridge.report.vault_status.inventory import InstanceListing
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
@@ -102,12 +102,12 @@ class _InstanceReader:
             return inventory.unreadable_listing(self._label, verdict)
 
     def _read_listing(self, sleep: Callable[[float], None]) -> InstanceListing | None:
-        instance, pages = self._read_heartbeat_and_pages()
+        instance, pages = self._read_heartbeat_and_listing_pages()
         for pause in _RETRY_PAUSES:
             if instance is None or not _is_listing_partly_written(instance, pages):
                 break
             sleep(pause)
-            instance, pages = self._read_heartbeat_and_pages()
+            instance, pages = self._read_heartbeat_and_listing_pages()
         if instance is None:
             return None
         if pages and len(pages) == pages[0].pages:
@@ -122,12 +122,12 @@ class _InstanceReader:
         """Return the latest answer, unless a newer one is still to be written."""
         if not (instance.heartbeat and instance.heartbeat.confirms_up_to_date(REQUESTS)):
             return ""
-        status = parse(RequestsStatus, self._read_document_data(REQUESTS))
+        status = parse_status_document(RequestsStatus, self._read_document_data(REQUESTS))
         if status is None or status.state == "Off":
             return ""
         return f"Requests are not read: {status.message}" if status.message else status.summary
 
-    def _read_heartbeat_and_pages(self) -> tuple[InstanceDocuments | None, list[RowPage]]:
+    def _read_heartbeat_and_listing_pages(self) -> tuple[InstanceDocuments | None, list[RowPage]]:
         """Return the heartbeat, and the pages up to the first that is missing or does not fit."""
         stored = self._store.read(f"{self._folder}/{HEARTBEAT}")
         if not stored.version and not self._store.read(f"{self._folder}/{INDEX}").version:
@@ -135,7 +135,7 @@ class _InstanceReader:
         now = vault_time(self._vault)  # anew: an older instance may have taken minutes
         instance = InstanceDocuments(
             folder=f"{self._mount}/{self._folder}",
-            heartbeat=parse(HeartbeatDocument, stored.data),
+            heartbeat=parse_status_document(HeartbeatDocument, stored.data),
             age=now - stored.created,
             answered=True,
             now=now,
@@ -146,7 +146,7 @@ class _InstanceReader:
         if instance.heartbeat and instance.heartbeat.pages is None:
             return instance, pages  # any page is from before a downgrade
         while not pages or len(pages) < pages[0].pages:
-            page = parse(RowPage, self._read_document_data(f"{PAGES}{len(pages)}"))
+            page = parse_status_document(RowPage, self._read_document_data(f"{PAGES}{len(pages)}"))
             if page is None or (pages and page.pages != pages[0].pages):
                 break
             pages.append(page)
@@ -154,12 +154,13 @@ class _InstanceReader:
 
     def _with_status_documents(self, instance: InstanceDocuments) -> InstanceDocuments:
         """Add the document of each secret, at one request each."""
-        index = parse(Index, self._read_document_data(INDEX))
+        index = parse_status_document(Index, self._read_document_data(INDEX))
         listed = self._store.names(f"{self._folder}/{SECRETS}")
         names = {name for name in listed if not name.endswith("/")}
         names.update(*index.paths.values() if index else ())
         secrets = {
-            name: parse(SecretStatus, self._read_document_data(SECRETS + name)) for name in names
+            name: parse_status_document(SecretStatus, self._read_document_data(SECRETS + name))
+            for name in names
         }
         return replace(instance, index=index, secrets=secrets)
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 import click
 
 from bridge.cli.output import say
-from bridge.cli.shared import Duration, Options, command, has_default_timeout, print_json
+from bridge.cli.shared import Duration, Options, command, is_timeout_option_omitted, print_json
 
 
 def _parse_path(text: str) -> str:
@@ -94,20 +94,20 @@ def wait(
     time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, the status cannot be
     read, or the token has expired.
     """
-    from bridge.cli.wait.environment import connect
+    from bridge.cli.wait.environment import open_vault_with_user_token
     from bridge.cli.wait.follow import (
         closing_lines,
-        freed_json,
-        freed_values,
-        old_write_warning,
+        last_revocable_value_texts,
         poll_until_final,
+        revocable_values_json,
         wait_exit_code,
+        warning_if_awaited_write_is_old,
     )
     from bridge.cli.wait.reader import RotationStatusReader
     from bridge.cli.wait.token import UserTokenRenewer
     from bridge.runtime.clock import boot_clock
 
-    with connect(os.environ) as vault:
+    with open_vault_with_user_token(os.environ) as vault:
         token = UserTokenRenewer(vault)
         reader = RotationStatusReader(
             vault, path, prefixes, instances, lambda line: say(line, err=True)
@@ -115,14 +115,16 @@ def wait(
         goal = reader.goal(version, until_unused=until == "unused")
         started = boot_clock()
         where = " and ".join(reader.prefixes)
-        for warning in filter(None, (old_write_warning(goal), token.warning(timeout))):
+        for warning in filter(
+            None, (warning_if_awaited_write_is_old(goal), token.warning(timeout))
+        ):
             say(warning, err=True)
         say(f"Waiting for {goal.awaited_text}. The bridge reports at {where}.", err=True)
         verdicts = poll_until_final(
             lambda: token.poll(lambda: reader.poll(goal)),
             timeout,
             lambda line: say(line, err=True),
-            outlasts_rollouts=has_default_timeout(),
+            outlasts_rollouts=is_timeout_option_omitted(),
         )
     code = wait_exit_code(verdicts)
     if options.as_json:
@@ -133,8 +135,12 @@ def wait(
         ]
         request = {"path": path, "version": goal.wanted.version, "until": until}
         written = {"written": goal.wanted.created or None, "recent": goal.is_recent}
-        outcome = {"exit_code": code, "may_revoke": freed_values(verdicts), "results": results}
-        print_json(request | written | outcome | {"freed": freed_json(verdicts)})
+        outcome = {
+            "exit_code": code,
+            "may_revoke": last_revocable_value_texts(verdicts),
+            "results": results,
+        }
+        print_json(request | written | outcome | {"freed": revocable_values_json(verdicts)})
         sys.exit(code)
     for line in closing_lines(goal, verdicts, boot_clock() - started):
         say(line)

@@ -15,8 +15,8 @@ from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.keys.vault_variables import (
     VaultVariables,
     has_bao_token,
-    ignored_proxy,
     vault_from_environment,
+    warning_if_http_proxy_is_ignored,
 )
 from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
@@ -29,7 +29,7 @@ class _NoToken(LoginRefused):
 
 
 @contextmanager
-def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
+def open_vault_with_user_token(environ: Mapping[str, str]) -> Iterator[Vault]:
     """Open a session with the user's token; without one, rely on an agent's or proxy's token."""
     variables = VaultVariables.of_operator(environ, prefer_agent=True)
     address_variable = variables.variable_for("address")
@@ -37,12 +37,18 @@ def connect(environ: Mapping[str, str]) -> Iterator[Vault]:
         raise click.UsageError(with_sudo_hint("set $VAULT_ADDR to Vault's address", environ))
     settings = vault_from_environment(environ)
     for message in filter(
-        None, (*variables.ignored_variable_warnings(), ignored_proxy(variables, settings.address))
+        None,
+        (
+            *variables.ignored_variable_warnings(),
+            warning_if_http_proxy_is_ignored(variables, settings.address),
+        ),
     ):
         say(f"Note: {message}.", err=True)
     no_token = None
     try:
-        vault = Vault.with_token(settings, find_token(variables.under_vault_names, variables.tool))
+        vault = Vault.with_token(
+            settings, find_token(variables.environment_under_vault_names, variables.tool)
+        )
     except _NoToken as error:
         # Any address may be that of an agent or a proxy with `use_auto_auth_token`.
         vault, no_token = Vault.without_token(settings), error
@@ -64,7 +70,7 @@ def find_token(environ: Mapping[str, str], tool: str = "vault") -> str:
     """Return ``$VAULT_TOKEN``, else the token helper's token, else that in the token file."""
     origin, token = "$VAULT_TOKEN", environ.get("VAULT_TOKEN", "").strip()
     if not token:
-        origin, token = _stored_token(environ, tool)
+        origin, token = _read_token_stored_by_login(environ, tool)
     if re.fullmatch(r"[!-~]+", token):
         return token
     hint = f"run `{tool} login`, or set ${tool.upper()}_TOKEN"
@@ -86,7 +92,7 @@ def with_sudo_hint(advice: str, environ: Mapping[str, str]) -> str:
     )
 
 
-def _stored_token(environ: Mapping[str, str], tool: str) -> tuple[str, str]:
+def _read_token_stored_by_login(environ: Mapping[str, str], tool: str) -> tuple[str, str]:
     """Return the file or helper in which ``login`` stores the token, and the stored text."""
     home = Path(environ.get("HOME") or Path.home())
     config = environ.get("VAULT_CONFIG_PATH") or f"~/.{tool}"
@@ -123,3 +129,7 @@ def _run_token_helper(helper: str, environ: Mapping[str, str]) -> str:
             f"the token helper {helper} failed", hint="fix it, or set $VAULT_TOKEN"
         ) from None
     return answer.decode(errors="replace")
+
+
+# Former names, which are released.
+connect = open_vault_with_user_token

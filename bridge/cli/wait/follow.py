@@ -54,7 +54,7 @@ def poll_until_final(
         except VaultUnreachable as error:
             verdicts = {("", ""): WaitVerdict(WaitResult.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
-        if _has_new_transient_verdict(verdicts, previous):
+        if _has_new_verdict_about_to_change(verdicts, previous):
             hurry_until = clock() + SHORT_FOR
         previous, now = verdicts, clock()
         if outlasts_rollouts and _is_any_rollout_advancing(verdicts):
@@ -87,7 +87,7 @@ def _is_any_rollout_advancing(verdicts: Verdicts) -> bool:
     return any(verdict.is_advancing for verdict in verdicts.values())
 
 
-def _has_new_transient_verdict(verdicts: Verdicts, previous: Verdicts) -> bool:
+def _has_new_verdict_about_to_change(verdicts: Verdicts, previous: Verdicts) -> bool:
     """Return whether a verdict has just appeared that another usually follows within moments."""
     for key, verdict in verdicts.items():
         is_new = key not in previous or previous[key].message != verdict.message
@@ -128,7 +128,7 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         waited: Seconds since ``goal.age`` was taken.
     """
     subject = goal.awaited_text.replace("the", "The", 1) if goal.is_request else goal.awaited_text
-    if warning := old_write_warning(goal, waited):
+    if warning := warning_if_awaited_write_is_old(goal, waited):
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(subject, goal, verdicts, waited)
@@ -174,7 +174,7 @@ def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: floa
     return f"{subject} has reached all tasks.{note}"
 
 
-def old_write_warning(goal: WaitGoal, waited: float = 0.0) -> str:
+def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
     """Return the warning that the awaited version may not be the user's; empty if it is recent."""
     if goal.is_recent:
         return ""
@@ -190,7 +190,7 @@ def old_write_warning(goal: WaitGoal, waited: float = 0.0) -> str:
     )
 
 
-def freed_values(verdicts: Verdicts) -> list[str]:
+def last_revocable_value_texts(verdicts: Verdicts) -> list[str]:
     """Return each secret's last former value by Vault's number; none unless all are done."""
     if wait_exit_code(verdicts) != Exit.DONE:
         return []
@@ -203,7 +203,7 @@ def freed_values(verdicts: Verdicts) -> list[str]:
     )
 
 
-def freed_json(verdicts: Verdicts) -> list[dict[str, object]]:
+def revocable_values_json(verdicts: Verdicts) -> list[dict[str, object]]:
     """Return every value that may be revoked, for ``--json``; none unless all secrets are done."""
     if wait_exit_code(verdicts) != Exit.DONE:
         return []

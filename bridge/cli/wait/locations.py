@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import KvDocumentStore, mount_of
+from bridge.servers.vault.documents import KvDocumentStore, mount_and_engine_type_of
 
 READER_POLICY_HINT = (
     "ask for the policy that `vault-bridge policy --reader` prints for the swarm's operators"
@@ -24,7 +24,7 @@ PERMISSION_ERRORS = (VaultRefused, LoginRefused)
 
 def split_mount_and_path(vault: Vault, path: str) -> tuple[str, str, str]:
     """Return a path's mount, the rest of the path, and the engine if Vault reveals it."""
-    mount, engine = mount_of(vault.session, path)
+    mount, engine = mount_and_engine_type_of(vault.session, path)
     if not path.startswith(f"{mount}/"):
         mount = path.partition("/")[0]
     return mount, path.removeprefix(f"{mount}/"), engine

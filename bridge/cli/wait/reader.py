@@ -32,7 +32,7 @@ from bridge.report.vault_status.documents import (
     Index,
     SecretStatus,
     Version,
-    parse,
+    parse_status_document,
 )
 from bridge.report.vault_status.next_read import with_time_of_next_vault_read
 from bridge.report.vault_status.verdict import (
@@ -40,7 +40,7 @@ from bridge.report.vault_status.verdict import (
     WaitGoal,
     WaitResult,
     WaitVerdict,
-    changes_a_value,
+    awaited_version_changes_any_secret,
     wait_verdicts,
 )
 from bridge.servers.vault import Vault
@@ -108,7 +108,7 @@ class RotationStatusReader:
             raise VaultRefused(Reason.NO_VERSION, f"Vault has {missing} at {self._path}")
         current = _find_version(document, document.current)
         age = vault_time(self._vault) - parse_seconds(wanted.created)
-        is_request = self._path_only_requests_rotations()
+        is_request = self._is_path_only_used_for_rotate_on()
         return WaitGoal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
 
     def poll(self, goal: WaitGoal) -> Verdicts:
@@ -124,7 +124,7 @@ class RotationStatusReader:
         now = vault_time(self._vault)
         self._started = min(self._started, now)
         statuses = [
-            (name, self._write_trigger_and_check_answer(entry))
+            (name, self._write_trigger_and_note_if_bridge_read_it(entry))
             for name, entry in self._read_instances(now)
         ]
         if not self._is_role:  # last, so that a version written meanwhile is noticed
@@ -138,7 +138,7 @@ class RotationStatusReader:
                 return {("", ""): WaitVerdict(WaitResult.HELD, message, to_do, inf)}
             goal = replace(goal, current=_find_version(document, document.current))
         instances = [entry for _, entry in statuses if isinstance(entry, InstanceDocuments)]
-        changed = any(changes_a_value(goal, instance) for instance in instances)
+        changed = any(awaited_version_changes_any_secret(goal, instance) for instance in instances)
         goal = replace(goal, changed_elsewhere=changed)
         verdicts = {
             (name, secret): verdict
@@ -167,7 +167,7 @@ class RotationStatusReader:
             for secret, verdict in verdicts.items()
         }
 
-    def _write_trigger_and_check_answer(
+    def _write_trigger_and_note_if_bridge_read_it(
         self, instance: InstanceDocuments | WaitVerdict
     ) -> InstanceDocuments | WaitVerdict:
         """Write an instance's trigger, and record whether its heartbeat answers it."""
@@ -210,7 +210,7 @@ class RotationStatusReader:
     def _read_instance(
         self, mount: str, folder: str, now: float
     ) -> InstanceDocuments | WaitVerdict:
-        store, full_path = self._documents_in_mount(mount), f"{mount}/{folder}"
+        store, full_path = self._document_store_for_mount(mount), f"{mount}/{folder}"
         stored_heartbeat = store.read(f"{folder}/{HEARTBEAT}")
         cached = self._indexes.get(full_path)
         if (
@@ -224,8 +224,8 @@ class RotationStatusReader:
                 WaitResult.SKIPPED, "it is retired: it has no heartbeat and no index"
             )
         heartbeat, index = (
-            parse(HeartbeatDocument, stored_heartbeat.data),
-            parse(Index, cached[1].data),
+            parse_status_document(HeartbeatDocument, stored_heartbeat.data),
+            parse_status_document(Index, cached[1].data),
         )
         return InstanceDocuments(
             folder=full_path,
@@ -235,7 +235,9 @@ class RotationStatusReader:
             now=now,
             index=index,
             secrets={
-                name: parse(SecretStatus, store.read(f"{folder}/{SECRETS}{name}").data)
+                name: parse_status_document(
+                    SecretStatus, store.read(f"{folder}/{SECRETS}{name}").data
+                )
                 for name in (index.paths.get(self._path, ()) if index else ())
             },
         )
@@ -249,7 +251,7 @@ class RotationStatusReader:
             s.source == self._path and s.kind not in _NUMBERED for s in self._read_secret_statuses()
         )
 
-    def _path_only_requests_rotations(self) -> bool:
+    def _is_path_only_used_for_rotate_on(self) -> bool:
         return {status.rotate_on for status in self._read_secret_statuses()} == {self._path}
 
     def _read_secret_statuses(self) -> Iterator[SecretStatus]:
@@ -264,13 +266,13 @@ class RotationStatusReader:
         mounts = [self._mount, default.mount] if may_be_kv else [default.mount]
         for mount in dict.fromkeys(mounts):
             with suppress(*PERMISSION_ERRORS):
-                self._documents_in_mount(mount).names(f"{default.prefix}/")
+                self._document_store_for_mount(mount).names(f"{default.prefix}/")
                 usable.append(mount)
         return [(mount, default.prefix) for mount in usable or mounts[:1]]
 
     def _read_kv_metadata(self) -> KvDocument:
         try:
-            raw = self._documents_in_mount(self._mount).metadata(self._path_in_mount)
+            raw = self._document_store_for_mount(self._mount).metadata(self._path_in_mount)
         except VaultRefused as error:
             if error.reason != Reason.PERMISSION_DENIED:
                 raise
@@ -279,7 +281,7 @@ class RotationStatusReader:
             ) from None
         return parse_kv_metadata(raw) if raw else KvDocument("", 0, {})
 
-    def _documents_in_mount(self, mount: str) -> KvDocumentStore:
+    def _document_store_for_mount(self, mount: str) -> KvDocumentStore:
         return KvDocumentStore(self._vault.session, mount)
 
 

@@ -13,7 +13,7 @@ from bridge.servers.vault.documents import (
     CheckAndSetFailed,
     KvDocumentStore,
     StoredDocument,
-    mount_of,
+    mount_and_engine_type_of,
 )
 
 _TRIES = 10
@@ -78,18 +78,20 @@ class TriggerWriter:
 
     def _write(self, trigger: TriggerEntry) -> float:
         """Write the trigger, and return Vault's timestamp of the write."""
-        self._check_path(trigger)
+        self._require_path_in_kv2_mount(trigger)
         store = KvDocumentStore(self._vault.session, trigger.mount)
         for _ in range(_TRIES):
-            current = self._read_current(store, trigger.path)
+            current = self._read_and_validate_trigger_document(store, trigger.path)
             with suppress(CheckAndSetFailed):  # by another `wait`
                 cas = current.version if current else None
                 return store.write(trigger.path, {"paths": [self._path]}, cas).created
         raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
 
-    def _check_path(self, trigger: TriggerEntry) -> None:
+    def _require_path_in_kv2_mount(self, trigger: TriggerEntry) -> None:
         """Refuse a suspicious path: a document names it, and the token may overwrite secrets."""
-        mount, engine = mount_of(self._vault.session, f"{trigger.mount}/{trigger.path}")
+        mount, engine = mount_and_engine_type_of(
+            self._vault.session, f"{trigger.mount}/{trigger.path}"
+        )
         if not mount:
             raise _UnsafeTriggerPath(
                 f"the token may do nothing in {trigger.mount}/, or that is not a mount"
@@ -97,7 +99,9 @@ class TriggerWriter:
         if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
             raise _UnsafeTriggerPath("it is not a path in a KV v2 mount")
 
-    def _read_current(self, store: KvDocumentStore, path: str) -> StoredDocument | None:
+    def _read_and_validate_trigger_document(
+        self, store: KvDocumentStore, path: str
+    ) -> StoredDocument | None:
         """Return the trigger's current version; None if it is unreadable but named as a trigger."""
         has_trigger_name = path.endswith("trigger")
         try:

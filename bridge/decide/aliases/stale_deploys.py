@@ -97,7 +97,7 @@ def plan_stale_deploy_reports(
                 )
                 if decision:
                     decisions.append(decision.with_wakeups_assigned_to(target.secret.name))
-            if notes := tuple(_drop_labels_of_former_users(target, services, context)):
+            if notes := tuple(_drop_labels_of_services_without_secret(target, services, context)):
                 decisions.append(
                     Decision(chains=each_action_in_own_chain(*notes)).with_wakeups_assigned_to(
                         target.secret.name
@@ -106,7 +106,7 @@ def plan_stale_deploy_reports(
     return merge_decisions(decisions)
 
 
-def _drop_labels_of_former_users(
+def _drop_labels_of_services_without_secret(
     target: SecretTarget, services: RolloutDecision, context: Context
 ) -> Iterator[Annotate]:
     """Yield the writes that drop the records of stale deploys for services that gave up a secret.
@@ -121,7 +121,7 @@ def _drop_labels_of_former_users(
         service = context.swarm.service_by_id.get(service_id)
         # Swarm may still roll an unfinished update back.
         if service and not (service.torn or service.rollback_secret_ids):
-            yield from _forget_deploy(target, service, "is without the secret")
+            yield from _drop_stale_deploy_labels(target, service, "is without the secret")
 
 
 def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
@@ -137,8 +137,8 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
         deploy, new_label = _latest_stale_deploy(case, deploy)
     if deploy is None:
         return None
-    if new_label is None and _is_superseded_by_deploy(case, deploy):
-        notes = _forget_deploy(case.target, case.service, "names the secret")
+    if new_label is None and _has_correct_deploy_followed(case, deploy):
+        notes = _drop_stale_deploy_labels(case.target, case.service, "names the secret")
         return Decision(chains=each_action_in_own_chain(*notes))
 
     holds = []
@@ -153,7 +153,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     if lasts and not _was_stale_deploy_advice_followed(case, deploy):
         steps = () if deploy.named else steps_when_deploys_remove_secret(case.binding)
         message = _stale_deploy_message(case, deploy)
-        waits = _awaits_repair(case, deploy)
+        waits = _service_awaits_newest_version_again(case, deploy)
         notices.append(
             case.binding.make_hold(Reason.STALE_DEPLOY, message, waits=waits, steps=steps)
         )
@@ -165,21 +165,23 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     )
 
 
-def _awaits_repair(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
+def _service_awaits_newest_version_again(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether a service has yet to get the newest version back after a stale deploy."""
     newest = case.target.mirrors[0]
     if newest.created >= deploy.started:
         return False  # a later rotation rolls the service anyway
-    finished_at = newest.rolled_at(case.service.id)
+    finished_at = newest.rollout_finished_at(case.service.id)
     return finished_at is None or finished_at < parse_seconds(deploy.at)
 
 
-def _is_superseded_by_deploy(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
+def _has_correct_deploy_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether a later, correct deploy has finished, so that a stale one can be forgotten."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
     if service.torn or deploy.named in aliases:
         return False
-    if service.update not in (None, UpdateState.COMPLETED) or _find_stale_use(case):
+    if service.update not in (None, UpdateState.COMPLETED) or _find_retired_version_or_dropped_file(
+        case
+    ):
         return False
     if (service.update_started or service.written) <= deploy.started:
         return False
@@ -206,7 +208,9 @@ def _was_deployed_on_alias(case: _ServiceSecret) -> bool:
     return not named_ids <= repair_ids or seems_redeployed_with_same_files(case.service)
 
 
-def _forget_deploy(target: SecretTarget, service: Service, outcome: str) -> Iterator[Annotate]:
+def _drop_stale_deploy_labels(
+    target: SecretTarget, service: Service, outcome: str
+) -> Iterator[Annotate]:
     """Yield the writes that drop the labels about a service's stale deploy from all versions.
 
     Otherwise the warning about that deploy would return when the next rotation moves the service
@@ -233,7 +237,7 @@ def _was_stale_deploy_advice_followed(case: _ServiceSecret, deploy: StaleDeploy)
     return bool(case.target.secret.aliases) and not deploy.aliased
 
 
-def _find_stale_use(case: _ServiceSecret) -> RetiredVersionUse | None:
+def _find_retired_version_or_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
     use = latest_use_of_retired_version(
         case.service, case.target, case.context.swarm, case.hand_made
     )
@@ -274,33 +278,33 @@ def _latest_stale_deploy(
             return stored, None
         # The label is proof enough, even if the engine has already dropped the failed tasks.
         deploy = replace(stored, rolled_back=True)
-        return deploy, _record_deploy(case, deploy, Reason.RELEASE_ROLLED_BACK)
+        return deploy, _record_stale_deploy_action(case, deploy, Reason.RELEASE_ROLLED_BACK)
     if service.stack or is_rolled_back_by_swarm(service):
-        use = _find_stale_use(case)
+        use = _find_retired_version_or_dropped_file(case)
     else:
         # no stack file would repeat a manual change of the version
         use = _deploy_that_dropped_file(case)
     if use is None:
         return stored, None
-    if stored is None or _is_another_deploy(case, use, stored):
+    if stored is None or _is_new_stale_deploy(case, use, stored):
         deploy = StaleDeploy(
             named=use.name,
             started=use.started,
             at=timestamp(case.context.now),
             rolled_back=use.rolled_back,
-            repeats=use.in_spec and _follows_a_rollback(case, stored),
+            repeats=use.in_spec and _follows_rolled_back_stale_deploy(case, stored),
             aliased=bool(case.target.secret.aliases),
         )
         reason = Reason.RELEASE_ROLLED_BACK if use.rolled_back else Reason.STALE_DEPLOY
-        return deploy, _record_deploy(case, deploy, reason)
+        return deploy, _record_stale_deploy_action(case, deploy, reason)
     if use.in_spec and service.update == UpdateState.UPDATING and use.started > stored.started:
         # The deploy is known, but a rollback of this update must be recognised.
         deploy = replace(stored, started=use.started)
-        return deploy, _record_deploy(case, deploy, Reason.SUPERSEDED)
+        return deploy, _record_stale_deploy_action(case, deploy, Reason.SUPERSEDED)
     return stored, None
 
 
-def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
+def _is_new_stale_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: StaleDeploy) -> bool:
     """Return whether a service's use of a retired version comes from a new stale deploy.
 
     It must have begun after ``stored``, the deploy that is already recorded. If both name the same
@@ -322,7 +326,7 @@ def _is_another_deploy(case: _ServiceSecret, use: RetiredVersionUse, stored: Sta
     return rolled_at >= noticed or case.context.now >= noticed + WARNING_DURATION
 
 
-def _follows_a_rollback(case: _ServiceSecret, stored: StaleDeploy | None) -> bool:
+def _follows_rolled_back_stale_deploy(case: _ServiceSecret, stored: StaleDeploy | None) -> bool:
     """Return whether Swarm rolled back the recorded stale deploy, and no rollout has followed."""
     _, rolled_at = last_rollout_version_and_time(case.service, case.target)
     return stored is not None and stored.rolled_back and rolled_at < parse_seconds(stored.at)
@@ -338,7 +342,9 @@ def _is_release_undone_by_rollback(case: _ServiceSecret, deploy: StaleDeploy) ->
     return deploy.repeats and is_trying and named is not None and named.id in service.secret_ids
 
 
-def _record_deploy(case: _ServiceSecret, deploy: StaleDeploy, reason: Reason) -> Annotate:
+def _record_stale_deploy_action(
+    case: _ServiceSecret, deploy: StaleDeploy, reason: Reason
+) -> Annotate:
     service = case.service
     why = _stale_deploy_message(case, deploy)
     if deploy.rolled_back:

@@ -62,10 +62,14 @@ def plan_alias_switches(
         if aliases is None or target.unread:
             continue
         decisions.append(
-            Decision(chains=each_action_in_own_chain(*_record_existing_aliases(target, context)))
+            Decision(
+                chains=each_action_in_own_chain(*_add_aliases_to_version_labels(target, context))
+            )
         )
         decisions.append(
-            Decision(chains=each_action_in_own_chain(*_turn_adopted_into_alias(target, context)))
+            Decision(
+                chains=each_action_in_own_chain(*_label_adopted_version_as_alias(target, context))
+            )
         )
         if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
             rollouts = {
@@ -79,7 +83,7 @@ def plan_alias_switches(
     return merge_decisions(decisions)
 
 
-def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
+def _aliases_missing_from_version_label(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:
     """Return the aliases that hold a version, but are not yet listed in the version's label.
 
     The result maps each alias's id to the name of its file.
@@ -92,7 +96,7 @@ def _unrecorded_aliases(version: SecretVersion, swarm: SwarmView) -> dict[str, s
     }
 
 
-def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator[Annotate]:
+def _add_aliases_to_version_labels(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Yield the writes that add missing aliases to the label in which a version lists its aliases.
 
     A clean-up of the swarm may remove an alias while tasks still have it. The label then shows
@@ -100,7 +104,7 @@ def _record_existing_aliases(target: SecretTarget, context: Context) -> Iterator
     or after an interrupted switch.
     """
     for version in target.all_versions:
-        if unrecorded := _unrecorded_aliases(version, context.swarm):
+        if unrecorded := _aliases_missing_from_version_label(version, context.swarm):
             put = {ALIASED: former_aliases_label(version.former_aliases, unrecorded)}
             why = "it records the alias that holds it"
             yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
@@ -282,11 +286,11 @@ class _AliasSwitch:
             or self._hold_if_rollback_needs_alias(updated)
             or self._hold_if_tasks_have_adopted_alias()
         )
-        return hold or self._hold_until_alias_is_recorded()
+        return hold or self._hold_until_version_label_lists_alias()
 
-    def _hold_until_alias_is_recorded(self) -> Hold | None:
+    def _hold_until_version_label_lists_alias(self) -> Hold | None:
         if any(
-            self._outdated_alias_ids & _unrecorded_aliases(v, self._swarm).keys()
+            self._outdated_alias_ids & _aliases_missing_from_version_label(v, self._swarm).keys()
             for v in self._target.all_versions
         ):
             return self._make_hold("the bridge has yet to label its present version", waits=True)
@@ -294,7 +298,7 @@ class _AliasSwitch:
 
     def _hold_if_spec_names_alias(self) -> Hold | None:
         if users := services_using_aliases(self._aliases.outdated, self._swarm):
-            held = [service for service in users if not self._is_rolling(service)]
+            held = [service for service in users if not self._is_rollout_advancing(service)]
             return self._make_hold(
                 f"it is in the spec of {_service_names(held or users)}", waits=not held
             )
@@ -341,7 +345,7 @@ class _AliasSwitch:
                 return self._make_hold("tasks still have the adopted secret", waits=True)
         return None
 
-    def _is_rolling(self, service: Service) -> bool:
+    def _is_rollout_advancing(self, service: Service) -> bool:
         rollout = self._rollouts.get(service.id)
         name = self._target.secret.name
         if rollout is None or name not in rollout.bindings:
@@ -359,7 +363,9 @@ class _AliasSwitch:
         for alias_id in sorted(self._outdated_alias_ids):
             for service in self._swarm.services_by_previous_secret.get(alias_id, ()):
                 by_id[service.id] = service
-        return [service for service in by_id.values() if _is_safe_to_label(service, self._swarm)]
+        return [
+            service for service in by_id.values() if _is_safe_to_label_service(service, self._swarm)
+        ]
 
     def _is_in_unrelated_update(self, service: Service) -> bool:
         """Return whether a service is in an update other than the rollout of the new version.
@@ -437,14 +443,14 @@ class _AliasSwitch:
         )
 
 
-def _is_safe_to_label(service: Service, swarm: SwarmView) -> bool:
+def _is_safe_to_label_service(service: Service, swarm: SwarmView) -> bool:
     """Return whether the bridge can write a label to a service without disturbing its tasks.
 
     Such a write is a service update. It could run a job again, or disturb tasks that are waiting
     for a node or a health check. For a service in one of Swarm's job modes, the result is always
     False.
     """
-    if swarm.is_unplaced(service):
+    if swarm.has_no_node_for(service):
         return False  # after that write, Swarm would never place the tasks that wait for a node
     if swarm.history_of(service).is_start_first_awaiting_health():
         return False  # after that write, Swarm would stop the old task before the new one is up
@@ -458,7 +464,7 @@ def _service_names(services: Sequence[Service]) -> str:
     return ", ".join(sorted(service.name for service in services))
 
 
-def _turn_adopted_into_alias(target: SecretTarget, context: Context) -> Iterator[Annotate]:
+def _label_adopted_version_as_alias(target: SecretTarget, context: Context) -> Iterator[Annotate]:
     """Yield the write that labels an adopted version as an alias, if it has that alias's name."""
     names = {name for _, name in target.secret.aliases}
     for version in target.all_versions:

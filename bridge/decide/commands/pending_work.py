@@ -54,7 +54,7 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
     if request is not None:
         return _pending_work_from_text(f"the bridge to carry out `{request.do}`")
     if not name:
-        is_busy = plan.moving or any(_secrets_about_to_roll(plan))
+        is_busy = plan.moving or any(_secrets_with_planned_roll_or_quarantine(plan))
         return _pending_work_from_text("services to finish") if is_busy else None
 
     services = [s for c in plan.conditions if c.name == name for s in c.services]
@@ -62,7 +62,7 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
     if rolling:
         return PendingWork(f"services: {', '.join(rolling)}", frozenset(rolling))
 
-    is_running = any(_update_affects_secret(name, service, plan) for service in services)
+    is_running = any(_may_update_change_secret_status(name, service, plan) for service in services)
     if is_running or name in secrets_awaiting_update_or_quarantine(plan):
         return _pending_work_from_text("services to finish")
     return None
@@ -75,10 +75,10 @@ def secrets_awaiting_update_or_quarantine(plan: Plan) -> frozenset[str]:
     command must therefore keep waiting, however long the next cycle takes.
     """
     queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
-    return frozenset((*_secrets_about_to_roll(plan), *queued))
+    return frozenset((*_secrets_with_planned_roll_or_quarantine(plan), *queued))
 
 
-def _update_affects_secret(name: str, service: ServiceCondition, plan: Plan) -> bool:
+def _may_update_change_secret_status(name: str, service: ServiceCondition, plan: Plan) -> bool:
     """Return whether a service is in an update that may still change the status of a secret."""
     rollout = plan.rollouts.get(service.name)
     if rollout is None or not plan.moving:
@@ -141,7 +141,7 @@ def _pending_work_from_text(text: str) -> PendingWork:
     return PendingWork(text, frozenset({text}))
 
 
-def _secrets_about_to_roll(plan: Plan) -> Iterator[str]:
+def _secrets_with_planned_roll_or_quarantine(plan: Plan) -> Iterator[str]:
     """Yield the names of the secrets for which a plan updates a service or sets a quarantine."""
     for chain in plan.chains:
         for action in chain:
@@ -161,7 +161,7 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
         versions: The mirrored versions of a secret, newest first.
     """
     leases = [(version, version.leased) for version in versions if version.leased]
-    settled = _newest_good_or_idle_credential(
+    settled = _newest_credential_good_or_scaled_to_zero(
         (version for version, lease in leases if not lease.is_retiring_or_invalid), swarm
     )
     if settled is None:
@@ -190,7 +190,7 @@ def still_valid_former_generations(condition: Condition) -> list[int]:
     return [lease.version for lease in condition.leases if lease.version < newest]
 
 
-def _newest_good_or_idle_credential(
+def _newest_credential_good_or_scaled_to_zero(
     valid: Iterable[SecretVersion], swarm: SwarmView
 ) -> SecretVersion | None:
     """Return the newest credential that is good, or whose services are all scaled to 0.
@@ -198,7 +198,7 @@ def _newest_good_or_idle_credential(
     The result is None while a newer credential may still become good.
     """
     for version in valid:
-        if version.quarantined and version.id not in swarm.used_ids:
+        if version.quarantined and version.id not in swarm.used_secret_ids:
             continue  # services have left it, even if it was good
         if version.is_rollout_complete or swarm.is_used_only_at_zero_tasks(version.id):
             return version

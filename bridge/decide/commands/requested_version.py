@@ -100,7 +100,9 @@ class ApprovalRequest:
             approval = self._approve_generation(secret, versions, document)
         else:
             approval = self._approve_current_version(secret, versions, document)
-        if isinstance(approval, Approval) and self._is_newer_than_request(approval, versions):
+        if isinstance(approval, Approval) and self._is_version_newer_than_request(
+            approval, versions
+        ):
             name = secret.name if secret else versions[0].secret
             message = f"version {approval.version} of {name} is newer than this request"
             return ApprovalRefusal(message, "repeat the request if you mean that version")
@@ -145,7 +147,9 @@ class ApprovalRequest:
                 return approval_of_next_generation(self.terms, versions)
         return approval_of_waiting_version(self.terms, versions, self.swarm)
 
-    def _is_newer_than_request(self, approval: Approval, versions: Sequence[SecretVersion]) -> bool:
+    def _is_version_newer_than_request(
+        self, approval: Approval, versions: Sequence[SecretVersion]
+    ) -> bool:
         if approval.created == NEXT_GENERATION:
             rotation = self.swarm.wishes.get(versions[0].secret)
             return rotation is not None and self.is_after_request(rotation.at)

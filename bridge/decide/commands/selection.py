@@ -42,7 +42,11 @@ class SecretSelection:
         provide it.
         """
         reported = {condition.name for condition in plan.conditions}
-        return [name for name in self.names if reported.isdisjoint((name, *self._trees_of(name)))]
+        return [
+            name
+            for name in self.names
+            if reported.isdisjoint((name, *self._trees_that_may_provide(name)))
+        ]
 
     def unknown_names(self, plan: Plan, world: World) -> list[str]:
         """Return the names that match neither a secret nor a path in a tree."""
@@ -62,7 +66,7 @@ class SecretSelection:
         # A tree's hold concerns only the names that have no secret because of it.
         subjects = {"", *self.names}
         for name in set(self.names).difference(condition.name for condition in plan.conditions):
-            subjects.update(self._trees_of(name))
+            subjects.update(self._trees_that_may_provide(name))
 
         conditions = tuple(c for c in plan.conditions if c.name in subjects)
         chains = (
@@ -97,7 +101,7 @@ class SecretSelection:
             plan.chains or is_revoking or _has_pending_service_updates(plan, plan.conditions)
         )
 
-    def _trees_of(self, name: str) -> Iterator[str]:
+    def _trees_that_may_provide(self, name: str) -> Iterator[str]:
         return (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
 
 

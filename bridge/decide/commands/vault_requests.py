@@ -198,7 +198,7 @@ def require_no_later_command(
         written: Vault's ``created_time`` of the request.
         versions: The mirrored versions of the secrets that the request is for.
     """
-    for command, at in _commands_undone_by(request, versions, swarm):
+    for command, at in _pauses_and_rollbacks_undone_by(request, versions, swarm):
         if parse_seconds(at) > parse_seconds(written):
             raise BadRequest(
                 f"an operator's `{command}` of {at} came after this request",
@@ -218,7 +218,7 @@ def is_paused_since(name: str, written: str, swarm: SwarmView) -> bool:
     return parse_seconds(pause.at) > parse_seconds(written)
 
 
-def _commands_undone_by(
+def _pauses_and_rollbacks_undone_by(
     request: VaultRequest, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[tuple[str, str]]:
     """Yield (command, time) for each `pause` or `rollback` that a request from Vault may undo.

@@ -129,7 +129,7 @@ def _services_with_credential(version: SecretVersion, context: Context) -> Itera
     # The alias of a removed entry is a leftover once no service names it.
     if (
         not services
-        and version.id in swarm.aliased_ids
+        and version.id in swarm.version_ids_held_by_aliases
         and version.secret not in context.unconfigured_versions
     ):
         yield None
@@ -175,7 +175,7 @@ class _ReplacementForecast:
         """Return whether a service update that replaces this version is under way, and not held."""
         if service is None:
             return False
-        name = self._successor_secret_name(version, service)
+        name = self._name_of_secret_that_replaces_version(version, service)
         if (name, service.name) in self._held:
             return False
         if (name, service.id) in self._swaps:
@@ -194,7 +194,7 @@ class _ReplacementForecast:
         ``service`` is None if only an alias has the credential.
         """
         version = generation.mirror
-        name = self._successor_secret_name(version, service)
+        name = self._name_of_secret_that_replaces_version(version, service)
         holder = service.name if service else ""
         # Only old tasks have the credential, so the service's update only has to finish.
         if service and version.id not in service.secret_ids:
@@ -214,11 +214,13 @@ class _ReplacementForecast:
             return obstacle
         return (
             None
-            if self._has_successor(name, service, generation, lifetime)
+            if self._can_expect_newer_credential(name, service, generation, lifetime)
             else OBSTACLE_NO_SUCCESSOR
         )
 
-    def _successor_secret_name(self, version: SecretVersion, service: Service | None) -> str:
+    def _name_of_secret_that_replaces_version(
+        self, version: SecretVersion, service: Service | None
+    ) -> str:
         """Return the name of the secret whose next version replaces this version in a service.
 
         That is the version's own secret, unless the secret was renamed in the configuration.
@@ -249,7 +251,7 @@ class _ReplacementForecast:
             return ReplacementObstacle(f"{refusal.reason}: {refusal.message}", refusal.reason)
         return None
 
-    def _has_successor(
+    def _can_expect_newer_credential(
         self, name: str, service: Service | None, generation: Generation, lifetime: Lifetime
     ) -> bool:
         """Return whether a service or alias can expect a newer credential of secret ``name``."""
@@ -264,7 +266,7 @@ class _ReplacementForecast:
 
 
 def _is_quarantined_without_retry(version: SecretVersion, service_id: str) -> bool:
-    return version.is_quarantined_for(service_id) and not version.has_a_try_left(service_id)
+    return version.is_quarantined_for(service_id) and not version.will_be_retried_on(service_id)
 
 
 def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:

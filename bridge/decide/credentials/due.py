@@ -191,12 +191,12 @@ def unanswered_rotation_request(
     answered = newest.requested is not None and newest.requested.created == kv_version.created
     if answered or parse_nanoseconds(
         kv_version.created
-    ) / 1e9 <= _time_after_which_requests_are_new(newest):
+    ) / 1e9 <= _time_after_which_rotate_on_writes_count(newest):
         return None
     return RotationRequest(str(path), document.current, kv_version.created, kv_version.created_by)
 
 
-def _time_after_which_requests_are_new(version: SecretVersion) -> float:
+def _time_after_which_rotate_on_writes_count(version: SecretVersion) -> float:
     """Return the time after which a write to ``rotate_on`` asks to replace this version.
 
     That is normally the time at which Vault made the credential, on Vault's clock.
@@ -225,7 +225,7 @@ def _is_used_only_by_jobs(version: SecretVersion, swarm: SwarmView) -> bool:
     return bool(users) and all(jobs) and version.id not in swarm.rollback_target_ids
 
 
-def _former_versions_to_wait_for(
+def _former_versions_that_delay_next_rotation(
     former: Sequence[SecretVersion], newest: SecretVersion, context: Context
 ) -> list[SecretVersion]:
     """Return the former generations that services must leave before the next rotation may start."""
@@ -270,7 +270,7 @@ def _is_rotation_unfinished(
     has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:
-        former = _former_versions_to_wait_for(former, newest, context)
+        former = _former_versions_that_delay_next_rotation(former, newest, context)
     # The newest generation has yet to prove itself.
     if not newest.is_rollout_complete:
         # Services that crash after their bake may go on until the next generation comes, so they

@@ -181,7 +181,7 @@ def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float |
 # --- Findings -------------------------------------------------------------------------------------
 
 
-def services_at_risk_in_outage(
+def services_at_risk_in_vault_outage(
     deadlines: Iterable[CredentialDeadline], alarms: Mapping[str, Hold], context: Context
 ) -> Iterator[tuple[str, Reason]]:
     """Yield ``(service name, reason)`` for each credential that may expire while Vault is down.
@@ -200,7 +200,7 @@ def services_at_risk_in_outage(
             yield deadline.service, reason
 
 
-def with_expiry_in_outage_message(
+def with_expiry_added_to_outage_message(
     errors: VaultErrors, deadlines: Iterable[CredentialDeadline], context: Context
 ) -> VaultErrors:
     """Return the errors from Vault, with the earliest credential expiry added if Vault is down.
@@ -237,15 +237,17 @@ def earliest_credential_expiry(
     return min(filter(None, times), default=None)
 
 
-def leases_of_removed_entry(
+def lease_conditions_of_removed_entry(
     leases: Iterable[LeaseCondition], deadlines: Iterable[CredentialDeadline]
 ) -> tuple[LeaseCondition, ...]:
     """Return the status of each lease of a secret that was removed from the configuration."""
     by_number = {d.generation.mirror.identity.version: d for d in deadlines}
-    return tuple(_lease_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases)
+    return tuple(
+        _lease_condition_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases
+    )
 
 
-def _lease_of_removed_entry(
+def _lease_condition_of_removed_entry(
     lease: LeaseCondition, deadline: CredentialDeadline | None
 ) -> LeaseCondition:
     """Correct a lease's status for the fact that its secret was removed from the configuration.
@@ -262,7 +264,7 @@ def _lease_of_removed_entry(
     return lease if lifetime.lookup_failure else replace(lease, hard_end=lifetime.expires_at)
 
 
-def alarm_finding(
+def finding_for_expiry_alarm(
     alarm: Hold, deadlines: Sequence[CredentialDeadline], context: Context, *, is_only_outage: bool
 ) -> StatusFinding:
     """Turn the alarm that a secret's credential expires into a finding for the secret's status.

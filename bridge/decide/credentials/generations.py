@@ -16,7 +16,7 @@ from bridge.decide.credentials.due import RotationSchedule, rotation_schedule_of
 from bridge.decide.credentials.lifetimes import generation_ids_presumed_expired
 from bridge.decide.credentials.losses import (
     notice_of_repeated_credential_loss,
-    times_to_forget_lost_credentials,
+    times_when_credential_losses_stop_counting,
 )
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.replacing import (
@@ -33,7 +33,7 @@ from bridge.decide.credentials.stage import (
 )
 from bridge.decide.credentials.usable import (
     with_former_role_generations,
-    with_kv_leases,
+    with_leases_from_kv_checked,
     with_usable_generation,
 )
 from bridge.decide.decision import Decision, merge_decisions
@@ -46,7 +46,7 @@ from bridge.model.cycle.actions import (
     CredentialStep,
     RollService,
     TendGeneration,
-    action_key,
+    backoff_key_of,
 )
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
@@ -107,7 +107,7 @@ def with_credentials_to_issue(
     The result is ``targets``, with those decisions filled in.
     """
     for_scheduling = {
-        t.secret.name: _generations_for_scheduling(t, generations, context.swarm)
+        t.secret.name: _generations_that_determine_next_rotation(t, generations, context.swarm)
         for t in targets
         if t.secret.leased
     }
@@ -116,7 +116,7 @@ def with_credentials_to_issue(
         result = target
         current = configured_source_generations(target, generations) if target.secret.leased else []
         if target.secret.content.lease:
-            result = with_kv_leases(
+            result = with_leases_from_kv_checked(
                 target, configured_source_generations(target, generations), context
             )
         elif target.secret.leased:
@@ -137,7 +137,7 @@ def with_credentials_to_issue(
     return with_rotations_batched(results, for_scheduling, context)
 
 
-def _generations_for_scheduling(
+def _generations_that_determine_next_rotation(
     target: SecretTarget, generations: Generations, swarm: SwarmView
 ) -> list[Generation]:
     """Return the generations that determine when a secret's next one is issued, newest first.
@@ -183,7 +183,7 @@ def plan_lease_actions(
     )
     leased = {name: of_secret for name, of_secret in with_lease if of_secret}
     # Nothing replaces the expired lease of a removed entry, so it would count for ever.
-    frozen = frozen or _have_many_leases_vanished(
+    frozen = frozen or _are_many_leases_missing(
         leased[name] for name in leased.keys() & by_name.keys()
     )
     conditions: dict[str, tuple[LeaseCondition, ...]] = {}
@@ -193,17 +193,19 @@ def plan_lease_actions(
         due: RotationSchedule | None = None
         if target and target.secret.leased:
             due = rotation_schedule_of(
-                target, _generations_for_scheduling(target, leased, context.swarm), context
+                target,
+                _generations_that_determine_next_rotation(target, leased, context.swarm),
+                context,
             )
         of_leases, conditions[name] = plan_renewals_and_revocations(
             target, of_secret, due, context, frozen=frozen
         )
-        of_leases += Decision(wake=times_to_forget_lost_credentials(of_secret, context))
+        of_leases += Decision(wake=times_when_credential_losses_stop_counting(of_secret, context))
         of_leases += Decision(wake=_forced_rotation_times(of_secret, context))
         decisions.append(of_leases.with_wakeups_assigned_to(name))
         if notice := notice_of_repeated_credential_loss(of_secret, context):
             decisions.append(Decision(notices=(notice,)))
-    decision = _without_duplicate_ended_labels(merge_decisions(decisions), context.swarm)
+    decision = _with_one_ended_label_per_credential(merge_decisions(decisions), context.swarm)
     opening = next_window_opening(context.rollout.windows, context.now)
     decision += Decision(
         holds=(
@@ -241,7 +243,7 @@ def _retires_any_version(chain: Chain, version_ids: set[str]) -> bool:
     return action.step == CredentialStep.RETIRE and action.secret_id in version_ids
 
 
-def _without_duplicate_ended_labels(decision: Decision, swarm: SwarmView) -> Decision:
+def _with_one_ended_label_per_credential(decision: Decision, swarm: SwarmView) -> Decision:
     """Drop actions so that a cycle labels at most one version of each credential as ``ended``.
 
     Several versions may hold the same credential. All but the last are only labelled, and retiring
@@ -261,7 +263,7 @@ def _without_duplicate_ended_labels(decision: Decision, swarm: SwarmView) -> Dec
     return replace(decision, chains=tuple(chains))
 
 
-def _have_many_leases_vanished(generations: Iterable[Sequence[Generation]]) -> bool:
+def _are_many_leases_missing(generations: Iterable[Sequence[Generation]]) -> bool:
     """Return whether so many leases are missing that Vault seems to be restored or empty."""
     secrets = 0
     missing = 0
@@ -337,7 +339,7 @@ def _refused_revocation_holds(decision: Decision, context: Context) -> list[Hold
         action = chain[-1]
         if not isinstance(action, TendGeneration) or action.step not in _REVOCATION_STEPS:
             continue
-        backoff = context.memory.backoffs.get(action_key(action))
+        backoff = context.memory.backoffs.get(backoff_key_of(action))
         if backoff and not backoff.passes:
             message = f"the bridge cannot {action.summary}: {backoff.message}"
             hold = Hold(

@@ -27,8 +27,8 @@ from bridge.decide.credentials.due import pending_rotate_on_request
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
+    did_missing_credential_expire,
     forced_rotation_time,
-    has_expired,
 )
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
 from bridge.decide.versions.target import SecretTarget, secret_occupying_name
@@ -75,7 +75,7 @@ def is_credential_loss_unrecorded(
     """
     if generation.stage != GenerationStage.VANISHED:
         return False
-    if has_expired(generation.mirror, context):
+    if did_missing_credential_expire(generation.mirror, context):
         return False  # nobody revoked a lease that merely expired, as in an outage of Vault
     if generation.hard_end is not None and generation.hard_end <= context.now:
         return False  # nor a static password that Vault rotated at the end of its period
@@ -100,7 +100,7 @@ def action_to_issue_credential(
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
         _credential_in_use(of_source, context),
-        vanished=bool(generations) and _was_replaced_in_vault(generations[0]),
+        vanished=bool(generations) and _was_credential_invalidated_in_vault(generations[0]),
     )
     document = context.vault.paths.get(secret.source)
     if newest is None and isinstance(document, StaticDocument):
@@ -164,7 +164,7 @@ def _labels_for_fulfilled_requests(
     return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
 
 
-def _was_replaced_in_vault(generation: Generation) -> bool:
+def _was_credential_invalidated_in_vault(generation: Generation) -> bool:
     # Vault would hand out a dead password again, so its role needs a rotation.
     return generation.stage == GenerationStage.VANISHED and not generation.dead
 
@@ -220,13 +220,13 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     retiring = [g.mirror for g in generations if g.stage == GenerationStage.RETIRING]
     in_specs = context.swarm.services_by_secret
     named = [version for version in (*live, *retiring) if version.id in in_specs]
-    if named and _are_unused_while_service_is_locked_out(kept, generations, context):
+    if named and _are_unused_while_invalid_credential_is_used(kept, generations, context):
         kept = []  # no service returns to it from a lost password, and its role is the free one
     used = kept or named
     return used[0].leased if used else None
 
 
-def _are_unused_while_service_is_locked_out(
+def _are_unused_while_invalid_credential_is_used(
     versions: Sequence[SecretVersion], generations: Sequence[Generation], context: Context
 ) -> bool:
     """Return whether no service has any of ``versions``, while some service has an invalid one.

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, GenerationStage, lease_renewal_action
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import CredentialStep, action_key
+from bridge.model.cycle.actions import CredentialStep, backoff_key_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -83,7 +83,7 @@ def _lifetime_until(expires_at: float | None, life: Life | None, context: Contex
 
 
 def _password_lifetime(version: SecretVersion, context: Context) -> Lifetime:
-    state = _password_state(version, context)
+    state = _static_password_state(version, context)
     if state.over:
         return Lifetime(is_invalid=True)
     life = state.life or context.memory.lives.get(version.id)
@@ -94,7 +94,7 @@ def _password_lifetime(version: SecretVersion, context: Context) -> Lifetime:
     return Lifetime(expires_at=life.ends, length=life.granted, lookup_failure=failure)
 
 
-def _password_state(version: SecretVersion, context: Context) -> CredentialState:
+def _static_password_state(version: SecretVersion, context: Context) -> CredentialState:
     source = version.identity.source
     started = context.memory.event_time(
         version.id, parse_seconds(version.identity.created), context.now
@@ -108,14 +108,16 @@ def _lease_lifetime(generation: Generation, context: Context) -> Lifetime:
         # Only a lease that Vault has just confirmed is renewed.
         life = generation.lease or context.memory.lives.get(version.id)
         return _lifetime_without_renewal(life, generation.unknown, context)
-    lifetime = _lifetime_until(_maximum_expiry(generation, context), generation.lease, context)
+    lifetime = _lifetime_until(
+        _maximum_expiry_if_reliable(generation, context), generation.lease, context
+    )
     renewals = (
         (CredentialStep.RENEW_LEASE, generation.lease),
         (CredentialStep.RENEW_CUSTODY, generation.custody),
     )
     for step, life in renewals:
         backoff = context.memory.backoffs.get(
-            action_key(replace(lease_renewal_action(version), step=step))
+            backoff_key_of(replace(lease_renewal_action(version), step=step))
         )
         if backoff and life and (lifetime.expires_at is None or life.ends < lifetime.expires_at):
             lifetime = _lifetime_without_renewal(
@@ -135,7 +137,7 @@ def _lifetime_without_renewal(
     )
 
 
-def _maximum_expiry(generation: Generation, context: Context) -> float | None:
+def _maximum_expiry_if_reliable(generation: Generation, context: Context) -> float | None:
     """Return the maximum expiry of a lease that is being renewed; None if it is unknown.
 
     If the role shows no ``max_ttl``, ``generation.hard_end`` may be only the limit of the custody
@@ -166,7 +168,7 @@ def last_known_credential_lifetimes(context: Context) -> dict[str, Life]:
 
 def _lifetime_reported_by_vault(version: SecretVersion, context: Context) -> Life | None:
     if version.identity.source.ending == InvalidatedBy.ROTATION:
-        return _password_state(version, context).life
+        return _static_password_state(version, context).life
     view = context.vault.generations.get(version.id)
     if view is None or not isinstance(view.lease, Life):
         return None
@@ -175,7 +177,7 @@ def _lifetime_reported_by_vault(version: SecretVersion, context: Context) -> Lif
     return view.lease
 
 
-def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[Source, ...]:
+def former_roles_to_read(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[Source, ...]:
     """Return the Vault roles that are no longer configured, but that the bridge must still read.
 
     A role must be read while one of its credentials is in use, or while a database user that it
@@ -187,7 +189,7 @@ def former_roles(desired: Desired, swarm: SwarmView, namespace: str) -> tuple[So
             continue
         source = version.identity.source
         # Only its role shows whether the revocation of a database user will reach it.
-        is_needed = version.id in swarm.used_ids or bool(version.leased.user_place)
+        is_needed = version.id in swarm.used_secret_ids or bool(version.leased.user_place)
         if source.namespace != namespace or not is_needed:
             continue
         if source.ending == InvalidatedBy.ROTATION:

@@ -88,7 +88,7 @@ def notice_of_repeated_credential_loss(
     )
 
 
-def times_to_forget_lost_credentials(
+def times_when_credential_losses_stop_counting(
     generations: Sequence[Generation], context: Context
 ) -> tuple[float, ...]:
     """Return the times at which a secret's recently lost credentials stop counting as recent.

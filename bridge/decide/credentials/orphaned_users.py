@@ -47,7 +47,7 @@ def why_user_survives_revocation(
     """Return why revoking a lease now would fail to drop its database user; else None."""
     if version.leased is None or vault.inferred:
         return None
-    role = _role_of(version, vault)
+    role = _vault_role_of_lease(version, vault)
     if _was_vault_unavailable_for_role(role):
         return None
     recorded = UserLocation.read(version.leased.user_place)
@@ -75,10 +75,10 @@ def is_revocation_awaiting_role_fix(version: SecretVersion, context: Context) ->
     That is so if the role's ``revocation_statements`` would drop the user in the wrong database.
     """
     miss = why_user_survives_revocation(version, context.vault)
-    return bool(miss and miss.correction) and version.id not in context.swarm.used_ids
+    return bool(miss and miss.correction) and version.id not in context.swarm.used_secret_ids
 
 
-def plan_label_naming_database_of_user(generation: Generation, context: Context) -> Decision:
+def plan_recording_location_of_db_user(generation: Generation, context: Context) -> Decision:
     """Return the action that records where a generation's database user was created.
 
     The decision is empty if the label exists already, or if the Vault role does not say where it
@@ -87,7 +87,7 @@ def plan_label_naming_database_of_user(generation: Generation, context: Context)
     version = generation.mirror
     if version.leased is None or version.leased.user_place or version.is_gone:
         return EMPTY_DECISION
-    put = user_location_label(_role_of(version, context.vault))
+    put = user_location_label(_vault_role_of_lease(version, context.vault))
     if not put:
         return EMPTY_DECISION
     why = "the connection of its user is recorded"
@@ -119,7 +119,7 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
     ):
         return None
     if version.leased.user_place and _was_vault_unavailable_for_role(
-        _role_of(version, context.vault)
+        _vault_role_of_lease(version, context.vault)
     ):
         return NextStep("its role is read again", decision=Decision(ending=True))
     miss = why_user_survives_revocation(version, context.vault)
@@ -162,7 +162,7 @@ def hold_for_undropped_db_user(version: SecretVersion, miss: WhyUserSurvivesRevo
     )
 
 
-def _role_of(version: SecretVersion, vault: VaultView) -> Document | Unreadable | None:
+def _vault_role_of_lease(version: SecretVersion, vault: VaultView) -> Document | Unreadable | None:
     source = version.lease_role
     return vault.role(source) if source else None
 

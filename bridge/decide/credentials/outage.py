@@ -31,10 +31,10 @@ from bridge.decide.credentials.stage import (
 )
 from bridge.decide.decision import Decision
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, action_key
+from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, backoff_key_of
 from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
-from bridge.model.reporting.outage import KeptCredential
+from bridge.model.reporting.outage import CredentialDuringOutage
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Life
@@ -74,7 +74,7 @@ def versions_to_keep_alive(last_read: LastRead, instance: str) -> list[SecretVer
     rollback. A retiring or invalid generation is left out.
     """
     swarm = last_read.swarm
-    needed_ids = swarm.used_ids | swarm.rollback_target_ids
+    needed_ids = swarm.used_secret_ids | swarm.rollback_target_ids
     kept: list[SecretVersion] = []
     for version in swarm.versions:
         leased = version.leased
@@ -97,7 +97,7 @@ def _may_still_be_rolled_out(version: SecretVersion, swarm: SwarmView) -> bool:
     return True
 
 
-def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
+def plan_renewals_in_swarm_outage(version: SecretVersion, context: Context) -> Decision:
     """Plan a generation's renewals while the swarm cannot be read.
 
     The result has the renewals that are due, and the times of the later ones.
@@ -107,8 +107,8 @@ def renewals_in_outage(version: SecretVersion, context: Context) -> Decision:
     chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
     if _is_lease_shortened_to_grace(generation, context):
         # Let the lease expire, but still renew its custody token, which would end it earlier.
-        skipped = action_key(lease_renewal_action(version))
-        chains = [chain for chain in chains if action_key(chain[0]) != skipped]
+        skipped = backoff_key_of(lease_renewal_action(version))
+        chains = [chain for chain in chains if backoff_key_of(chain[0]) != skipped]
     return Decision(chains=tuple(chains), wake=decision.wake)
 
 
@@ -131,12 +131,12 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
 
     A renewal that is due follows that lookup.
     """
-    decision, now = renewals_in_outage(version, context), context.now
+    decision, now = plan_renewals_in_swarm_outage(version, context), context.now
     generation, times = generation_of(version, context), list(decision.wake)
     if (
         decision.chains
         or not times
-        or generation.hard_end == _credential_expiry(generation, context)
+        or generation.hard_end == _time_of_expiry_or_loss(generation, context)
     ):
         # A renewal has failed, Vault does not answer, or no renewal helps unless the role changes.
         expiries = [life.ends for life in (generation.lease, generation.custody) if life]
@@ -150,14 +150,14 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
     return min(times)
 
 
-def credential_status_in_outage(version: SecretVersion, context: Context) -> KeptCredential:
+def credential_status_in_outage(version: SecretVersion, context: Context) -> CredentialDuringOutage:
     """Return a credential's status while the swarm cannot be read.
 
     The status has the credential's expiry times. It also has the time by which the swarm must work
     again, so that the bridge can replace the credential.
     """
     generation, source = generation_of(version, context), version.identity.source
-    expires = _credential_expiry(generation, context)
+    expires = _time_of_expiry_or_loss(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
     deadlines = [generation.hard_end]
     if generation.stage != GenerationStage.ALIVE or not source.has_lease:
@@ -165,7 +165,7 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Kep
     else:
         deadlines += [life.ends for life in lives if _is_renewal_overdue(life, context.now)]
     deadline = min((at for at in deadlines if at is not None), default=None)
-    return KeptCredential(
+    return CredentialDuringOutage(
         secret=version.secret,
         version=version.identity.version,
         renewed=source.has_lease,
@@ -173,11 +173,11 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Kep
         expires=expires,
         custody_expires=generation.custody.ends if generation.custody else None,
         hard_end=generation.hard_end,
-        deadline=deadline if version.id in context.swarm.used_ids else None,
+        deadline=deadline if version.id in context.swarm.used_secret_ids else None,
     )
 
 
-def _credential_expiry(generation: Generation, context: Context) -> float | None:
+def _time_of_expiry_or_loss(generation: Generation, context: Context) -> float | None:
     """Return when a credential expires, or when it was lost; None if that is unknown.
 
     If Vault no longer reports the lease, the time comes from the bridge's memory.
@@ -194,6 +194,7 @@ def _is_renewal_overdue(life: Life, now: float) -> bool:
 
 
 # Former names, which are released.
+renewals_in_outage = plan_renewals_in_swarm_outage
 retired_by = ids_retired_by
 versions_to_keep = versions_to_keep_alive
 next_lookup = next_lookup_at

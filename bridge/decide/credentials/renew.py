@@ -14,7 +14,7 @@ from bridge.decide.credentials.due import RotationSchedule
 from bridge.decide.credentials.orphaned_users import (
     hold_for_undropped_db_user,
     next_step_for_undropped_db_user,
-    plan_label_naming_database_of_user,
+    plan_recording_location_of_db_user,
     why_user_survives_revocation,
 )
 from bridge.decide.credentials.revoke import (
@@ -113,9 +113,11 @@ def plan_renewals_and_revocations(
         if left := next_step_for_undropped_db_user(generation, context):
             next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
-            next_step = _step_for_valid_generation(generation, generations[0], target, due, context)
+            next_step = _next_step_for_valid_generation(
+                generation, generations[0], target, due, context
+            )
         else:
-            next_step = _step_by_stage(
+            next_step = _next_step_depending_on_stage(
                 generation, target, context, may_retire=may_retire, frozen=is_suspended
             )
         decisions.append(next_step.decision)
@@ -135,7 +137,7 @@ def _is_due_for_revocation(generation: Generation, due_ids: frozenset[str]) -> b
     return generation.mirror.id in due_ids or generation.stage == GenerationStage.RETIRING
 
 
-def _step_for_valid_generation(
+def _next_step_for_valid_generation(
     generation: Generation,
     newest: Generation,
     target: SecretTarget | None,
@@ -152,11 +154,11 @@ def _step_for_valid_generation(
         next_step = replace(next_step, why="only tasks on nodes that are down have it")
     return replace(
         next_step,
-        decision=next_step.decision + plan_label_naming_database_of_user(generation, context),
+        decision=next_step.decision + plan_recording_location_of_db_user(generation, context),
     )
 
 
-def _step_by_stage(
+def _next_step_depending_on_stage(
     generation: Generation,
     target: SecretTarget | None,
     context: Context,
@@ -193,7 +195,9 @@ def _step_by_stage(
                 revoke=is_revoked_by_bridge(version, target),
             )
         case GenerationStage.VANISHED if generation.dead:
-            return _step_for_dead_credential(generation, target, context, may_retire=may_retire)
+            return _next_step_for_non_working_credential(
+                generation, target, context, may_retire=may_retire
+            )
         case GenerationStage.VANISHED:
             return clean_up_after_lease(generation, context.now, ends=may_retire)
         case GenerationStage.ALIVE:
@@ -201,12 +205,12 @@ def _step_by_stage(
                 generation, ignorable_lost_task_ids(version, target, context), rules, context
             )
         case _:
-            return _step_for_unknown_or_foreign_lease(
+            return _next_step_for_unconfirmed_or_foreign_lease(
                 generation, context.now, may_retire=may_retire
             )
 
 
-def _step_for_dead_credential(
+def _next_step_for_non_working_credential(
     generation: Generation, target: SecretTarget | None, context: Context, *, may_retire: bool
 ) -> NextStep:
     """Return what happens next to a credential that no longer works, but may still be in Vault.
@@ -234,7 +238,7 @@ def _step_for_dead_credential(
         )
     # Open connections may still work, and the expiry of the lease would close them (I4).
     _, renewal = _plan_lease_renewal(generation, now)
-    decision = _plan_custody_renewal(generation, now) + renewal
+    decision = _plan_custody_token_renewal(generation, now) + renewal
     return NextStep("services leave it", why=why_credential_was_lost(generation), decision=decision)
 
 
@@ -282,7 +286,7 @@ def _renewals_and_next_step(
     """
     now = context.now
     lease_at, renewals = _plan_lease_renewal(generation, now)
-    decision = _plan_custody_renewal(generation, now) + renewals
+    decision = _plan_custody_token_renewal(generation, now) + renewals
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
     ending = generation.mirror.identity.source.ending
@@ -298,7 +302,7 @@ def _renewals_and_next_step(
             return NextStep("a new credential is issued", why=issue_reason, decision=decision)
         # Without renewals, the next rotation is the next step even while this one is unfinished.
         if due.at is not None and (not due.open or (unrenewable_expiry and due.at > now)):
-            rotation = _next_rotation_step(generation, due, due.at, context)
+            rotation = _next_step_announcing_rotation(generation, due, due.at, context)
             return replace(rotation, why=due.why, by_expiry=due.by_expiry, decision=decision)
     if ending == InvalidatedBy.ROTATION:
         return NextStep("nothing, its password stays valid", decision=decision)
@@ -313,7 +317,7 @@ def _expiry_if_not_renewable(generation: Generation) -> float | None:
     return lease.ends if lease and not lease.renewable else None
 
 
-def _next_rotation_step(
+def _next_step_announcing_rotation(
     generation: Generation, due: RotationSchedule, due_at: float, context: Context
 ) -> NextStep:
     """Return the status text and the time that announce when the next generation will be issued.
@@ -330,7 +334,7 @@ def _next_rotation_step(
     return NextStep("a new credential is issued", at)
 
 
-def _plan_custody_renewal(generation: Generation, now: float) -> Decision:
+def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
     version, custody = generation.mirror, generation.custody
     if custody and custody.foreign:
         message = (
@@ -340,11 +344,14 @@ def _plan_custody_renewal(generation: Generation, now: float) -> Decision:
         hold = Hold(secret=version.secret, reason=Reason.FOREIGN_LEASE, message=message)
         return Decision(holds=(hold,))
     if custody and custody.period:
-        retry_pause, why = _longest_retry_pause(custody, now), "the token is due for renewal"
+        retry_pause, why = (
+            _max_seconds_between_renewal_attempts(custody, now),
+            "the token is due for renewal",
+        )
         renew = lease_action(
             version, CredentialStep.RENEW_CUSTODY, Reason.LEASE_KEPT, why, patience=retry_pause
         )
-        return _renewal_if_due(renew, _renew_at(version, custody), now)
+        return _renewal_if_due(renew, _next_renewal_time(version, custody), now)
     return EMPTY_DECISION
 
 
@@ -359,13 +366,15 @@ def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | Non
         and renewable
         and (generation.trouble or not _is_at_max_ttl(lease, generation.longest))
     ):
-        renew_at = _renew_at(version, lease)
+        renew_at = _next_renewal_time(version, lease)
         if generation.renewals_in_doubt_since is not None:
             renew_at = min(renew_at, generation.renewals_in_doubt_since + _TTL_ROUNDING_MARGIN)
         if generation.trouble:
             renew_at = min(renew_at, now)  # only another try shows that the cause is gone
         decision = _renewal_if_due(
-            lease_renewal_action(version, _longest_retry_pause(lease, now)), renew_at, now
+            lease_renewal_action(version, _max_seconds_between_renewal_attempts(lease, now)),
+            renew_at,
+            now,
         )
     if generation.trouble:
         message = f"the lease of {version.docker_name} is not renewed: {generation.trouble}"
@@ -378,7 +387,7 @@ def _renewal_if_due(renewal: TendGeneration, at: float, now: float) -> Decision:
     return Decision(chains=each_action_in_own_chain(renewal)) if now >= at else Decision(wake=(at,))
 
 
-def _longest_retry_pause(life: Life, now: float) -> float:
+def _max_seconds_between_renewal_attempts(life: Life, now: float) -> float:
     """Return the longest pause between two attempts to renew a lease or token."""
     return max(1.0, (life.ends - now) / 8)
 
@@ -393,7 +402,7 @@ def _is_at_max_ttl(lease: Life, longest: float | None) -> bool:
     return longest is not None and lease.ends >= longest - MIN_RENEWAL_INTERVAL
 
 
-def _renew_at(version: SecretVersion, life: Life) -> float:
+def _next_renewal_time(version: SecretVersion, life: Life) -> float:
     """Return when to next renew a lease or token.
 
     The time varies a little with the version's id, so that renewals do not all come at once.
@@ -404,7 +413,7 @@ def _renew_at(version: SecretVersion, life: Life) -> float:
     return max(life.ends - life.granted * share, granted_at + MIN_RENEWAL_INTERVAL)
 
 
-def _step_for_unknown_or_foreign_lease(
+def _next_step_for_unconfirmed_or_foreign_lease(
     generation: Generation, now: float, *, may_retire: bool
 ) -> NextStep:
     """Return the next step for a lease that Vault has not confirmed, or that somebody else owns.

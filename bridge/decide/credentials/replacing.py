@@ -143,7 +143,7 @@ def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) 
 def _is_newest_still_candidate(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> bool:
-    if not generations or not _may_be_used(generations[0]):
+    if not generations or not _may_services_use_generation(generations[0]):
         return False
     newest = generations[0].mirror
     if newest.is_rollout_complete or newest.quarantined:
@@ -162,7 +162,7 @@ def _decide_whether_to_issue(
     if not generations:
         return Reason.NEW_GENERATION, "the secret has no credential yet"
     due = rotation_schedule_of(target, generations, context)
-    live = [g for g in generations if _may_be_used(g)]
+    live = [g for g in generations if _may_services_use_generation(g)]
     if pause:
         return _hold_for_paused_rotation(pause, generations[0].mirror, live, due, context)
     newest = generations[0]
@@ -171,7 +171,7 @@ def _decide_whether_to_issue(
     return _decide_whether_to_replace_newest(target, generations, live, due, context)
 
 
-def _may_be_used(generation: Generation) -> bool:
+def _may_services_use_generation(generation: Generation) -> bool:
     return generation.live and not (
         has_generation_failed(generation.mirror) or generation.mirror.is_gone
     )
@@ -191,7 +191,7 @@ def _decide_whether_to_replace_newest(
     """
     newest = generations[0].mirror
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
-    cannot_be_tried = _is_suspect_without_fallback(newest, live)
+    cannot_be_tried = _is_suspect_without_rollback_target(newest, live)
 
     # After a failure the retry budget applies, unless somebody requests another try.
     has_failed = (
@@ -199,23 +199,27 @@ def _decide_whether_to_replace_newest(
         or cannot_be_tried
         or _is_service_stuck_on_expiring_credential(generations, context)
     )
-    if has_failed and (retry := _decide_retry(target, generations, live, due, context)):
+    if has_failed and (
+        retry := _decide_whether_to_issue_after_failure(target, generations, live, due, context)
+    ):
         return retry
 
     # Services have no working credential, so neither a window nor a rotation delays the next.
-    lost = _lost_generation(generations, live)
+    lost = _invalid_generation_without_replacement(generations, live)
     if lost and lost.stage == GenerationStage.VANISHED and not request_reason:
-        return _decide_on_lost_credential(target, lost, newest, context)
+        return _decide_when_to_replace_lost_credential(target, lost, newest, context)
     if lost or not live or (cannot_be_tried and request_reason):
-        return _decide_on_unusable_credential(newest, request_reason, context)
+        return _decide_when_to_replace_unusable_credential(newest, request_reason, context)
 
     # A rotation to a quarantined generation never finishes, and a leak cannot wait for hours.
-    if request_reason and (newest.quarantined or _is_leaked_and_proof_overdue(newest, context)):
+    if request_reason and (
+        newest.quarantined or _may_have_leaked_and_proof_is_overdue(newest, context)
+    ):
         due = replace(due, open=False)
     return _decide_due_or_requested_rotation(live, due, request_reason, context)
 
 
-def _is_leaked_and_proof_overdue(newest: SecretVersion, context: Context) -> bool:
+def _may_have_leaked_and_proof_is_overdue(newest: SecretVersion, context: Context) -> bool:
     """Return whether the newest credential may have leaked, and is taking too long to become good.
 
     A leak is assumed if an operator's pending ``rotate`` asks to revoke at once. The proof takes
@@ -353,7 +357,9 @@ def with_rotations_batched(
         if not secret.leased or target.create or target.hold:
             continue
         if any(mapping.service in updated_services for mapping in secret.services):
-            targets[index] = _with_early_rotation(target, generations[secret.name], context)
+            targets[index] = _with_rotation_now_if_due_soon(
+                target, generations[secret.name], context
+            )
     return targets
 
 
@@ -373,7 +379,8 @@ def with_lost_credentials_replaced_together(
     """
     targets = list(targets)
     locked_out = {
-        name: _locked_out_service_ids(own, context.swarm) for name, own in generations.items()
+        name: _ids_of_services_with_invalid_credential(own, context.swarm)
+        for name, own in generations.items()
     }
     served: set[str] = set()
     for target in targets:
@@ -390,7 +397,9 @@ def with_lost_credentials_replaced_together(
     return targets
 
 
-def _locked_out_service_ids(generations: Iterable[Generation], swarm: SwarmView) -> set[str]:
+def _ids_of_services_with_invalid_credential(
+    generations: Iterable[Generation], swarm: SwarmView
+) -> set[str]:
     """Return the ids of the services whose spec has a retired or lost generation."""
     service_ids: set[str] = set()
     for generation in generations:
@@ -402,7 +411,7 @@ def _locked_out_service_ids(generations: Iterable[Generation], swarm: SwarmView)
     return service_ids
 
 
-def _with_early_rotation(
+def _with_rotation_now_if_due_soon(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> SecretTarget:
     if pause_of(context.swarm.pauses, target.secret.name):
@@ -417,7 +426,7 @@ def _with_early_rotation(
 # --- Failed generations ---------------------------------------------------------------------------
 
 
-def _is_suspect_without_fallback(newest: SecretVersion, live: Iterable[Generation]) -> bool:
+def _is_suspect_without_rollback_target(newest: SecretVersion, live: Iterable[Generation]) -> bool:
     """Return whether the newest generation is a suspect, and services have no other to return to.
 
     A suspect is normally tried once more by itself, after its service was rolled back. If no
@@ -449,7 +458,7 @@ def _expires_soon(generation: Generation, context: Context) -> bool:
     return forced_at is not None and forced_at <= context.now
 
 
-def _decide_retry(
+def _decide_whether_to_issue_after_failure(
     target: SecretTarget,
     generations: Sequence[Generation],
     live: Sequence[Generation],
@@ -496,10 +505,10 @@ def _retry_or_hold_after_failure(
         context.memory.event_time(version.id, parse_seconds(mark.at), now) for mark in marks
     )
     in_use = _generations_of_updatable_services(generations, context.swarm)
-    has_fallback = _has_fallback(newest, live)
+    has_fallback = _has_valid_rollback_target(newest, live)
     did_not_help = crashes_persist_after_reissue(version, context)
     spent = MAX_FAILED_GENERATIONS if did_not_help else tries
-    until = _next_try_at(
+    until = _time_to_issue_after_failure(
         failed_at, spent, in_use, context.rollout.timeout, has_fallback=has_fallback
     )
     if did_not_help:
@@ -529,7 +538,7 @@ def _retry_or_hold_after_failure(
     return Hold(secret=name, reason=Reason.ROLL_FAILED, message=message, until=until)
 
 
-def _next_try_at(
+def _time_to_issue_after_failure(
     failed_at: float,
     tries: int,
     in_use: Sequence[Generation],
@@ -575,7 +584,7 @@ def _retry_times_before_expiry(in_use: Iterable[Generation], timeout: float) -> 
             yield expiry - (expiry - forced_at) * share_left
 
 
-def _has_fallback(newest: Generation, live: Iterable[Generation]) -> bool:
+def _has_valid_rollback_target(newest: Generation, live: Iterable[Generation]) -> bool:
     """Return whether services can roll back from ``newest`` to another valid generation.
 
     A suspect does not count.
@@ -605,7 +614,7 @@ def _is_any_credential_retired_or_lost(in_use: Iterable[Generation]) -> bool:
 # --- Lost generations -----------------------------------------------------------------------------
 
 
-def _lost_generation(
+def _invalid_generation_without_replacement(
     generations: Sequence[Generation], live: Sequence[Generation]
 ) -> Generation | None:
     """Return a retired or lost generation whose services need a newly issued one; else None.
@@ -624,7 +633,7 @@ def _lost_generation(
     return next((g for g in generations if g.stage == GenerationStage.VANISHED), None)
 
 
-def _decide_on_unusable_credential(
+def _decide_when_to_replace_unusable_credential(
     newest: SecretVersion, request_reason: str | None, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the reason and message for issuing a credential because services have no usable one.
@@ -643,7 +652,7 @@ def _decide_on_unusable_credential(
     return Reason.NEW_GENERATION, why
 
 
-def _decide_on_lost_credential(
+def _decide_when_to_replace_lost_credential(
     target: SecretTarget, lost: Generation, newest: SecretVersion, context: Context
 ) -> tuple[Reason, str] | Hold:
     """Return the reason and message for replacing a lost credential now, or a hold that delays it.
@@ -777,7 +786,7 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
     use, or is a rollback target (I4).
     """
     ids = {version.id for version in versions}
-    if ids & swarm.used_ids:
+    if ids & swarm.used_secret_ids:
         return why_still_needed(versions, swarm) or "it may still be in use"
     why = "it is the rollback target of an open rollout"
     if ids & swarm.baseline_ids:

@@ -26,7 +26,13 @@ from bridge.decide.credentials.usable import (
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, Chain, CredentialStep, TendGeneration, action_key
+from bridge.model.cycle.actions import (
+    Annotate,
+    Chain,
+    CredentialStep,
+    TendGeneration,
+    backoff_key_of,
+)
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import REVOKE_BEFORE_ROLLOUT
@@ -91,7 +97,9 @@ def ids_safe_to_retire(
         version = generation.mirror
         if generation.stage == GenerationStage.ALIVE:
             alive.append(version)
-        if generation.stage in _RETIRABLE_STAGES and not _is_needed(version, target, context):
+        if generation.stage in _RETIRABLE_STAGES and not _is_in_use_or_rollback_target(
+            version, target, context
+        ):
             unused.append(version)
     if target is None:
         # A secret that left the configuration keeps its credentials until `forget`.
@@ -119,7 +127,9 @@ def _obsolete_or_surplus_generation_ids(
     target: SecretTarget,
     swarm: SwarmView,
 ) -> frozenset[str]:
-    obsolete = frozenset(v.id for v in candidates if _is_obsolete(v, alive, target, swarm))
+    obsolete = frozenset(
+        v.id for v in candidates if _is_unused_generation_obsolete(v, alive, target, swarm)
+    )
     unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
     return obsolete | _ids_over_limit_of_unused_credentials(unused_valid, alive, target)
 
@@ -151,7 +161,9 @@ def _ids_over_limit_of_unused_credentials(
     return frozenset(version.id for version in ranked[MAX_UNUSED_CREDENTIALS:])
 
 
-def _is_needed(version: SecretVersion, target: SecretTarget | None, context: Context) -> bool:
+def _is_in_use_or_rollback_target(
+    version: SecretVersion, target: SecretTarget | None, context: Context
+) -> bool:
     """Return whether a generation is in use, or is the rollback target of a rollout."""
     swarm = context.swarm
     is_rollback_target = version.id in swarm.rollback_target_ids
@@ -169,7 +181,7 @@ def _is_requested_rollback_target(
     return version in target.mirrors and version.identity.version == rollback.to
 
 
-def _is_obsolete(
+def _is_unused_generation_obsolete(
     version: SecretVersion, alive: Iterable[SecretVersion], target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether an unused generation has no future use either, so that it may be retired."""
@@ -205,7 +217,7 @@ def _is_former_source_credential_obsolete(
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # The generation stays until the configured source has a good version that is still valid.
     # After a return to an earlier role, that role's good version may have expired.
-    return _has_valid_replacement(target, swarm)
+    return _is_newest_version_good_and_valid(target, swarm)
 
 
 def _may_become_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
@@ -254,7 +266,7 @@ def _does_any_service_await_first_version(target: SecretTarget, swarm: SwarmView
     return False
 
 
-def _has_valid_replacement(target: SecretTarget, swarm: SwarmView) -> bool:
+def _is_newest_version_good_and_valid(target: SecretTarget, swarm: SwarmView) -> bool:
     """Return whether the newest version of the configured source is good and still valid."""
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.id in target.ended or newest.id in target.unproven:
@@ -406,16 +418,16 @@ def step_for_retiring_generation(
         return NextStep("it is looked up again")
     if lease is None:
         return clean_up_after_lease(generation, context.now, ends=not frozen)
-    if why := _why_not_revoked(version, revoke=revoke):
+    if why := _why_credential_is_left_to_expire(version, revoke=revoke):
         return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not version.identity.source.has_lease:
         return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
     if _is_revocation_stuck(lease, context.now):
-        return _report_stuck_revocation(version, lease, context.now)
-    return _step_for_retiring_lease(version, lease, absent, rules, context, frozen=frozen)
+        return _next_step_for_stuck_revocation(version, lease, context.now)
+    return _next_step_for_retiring_lease(version, lease, absent, rules, context, frozen=frozen)
 
 
-def _step_for_retiring_lease(
+def _next_step_for_retiring_lease(
     version: SecretVersion,
     lease: Life,
     absent: frozenset[str],
@@ -429,7 +441,9 @@ def _step_for_retiring_lease(
     grace_deadline = _grace_deadline(version, rules, context)
     # A bridge that is cut off from the swarm does not see the mark, and may undo each shortening.
     is_kept_alive = lease.renewed and lease.ends - lease.granted > grace_deadline
-    can_shorten = lease.renewable and not _shortening_has_failed(version, grace_deadline, context)
+    can_shorten = lease.renewable and not _has_shortening_of_lease_failed(
+        version, grace_deadline, context
+    )
     if can_shorten and not is_kept_alive:
         grace = _grace_seconds(version, rules)
         deadline = now + grace
@@ -455,20 +469,22 @@ def _step_for_retiring_lease(
     return NextStep("its credential expires", lease.ends, decision=decision)
 
 
-def _shortening_has_failed(version: SecretVersion, grace_deadline: float, context: Context) -> bool:
+def _has_shortening_of_lease_failed(
+    version: SecretVersion, grace_deadline: float, context: Context
+) -> bool:
     """Return whether Vault refuses to shorten a lease, or has kept failing until the grace ended.
 
     The lease is then revoked instead. Shortening is a renewal, which needs the role and the
     database user to exist. A revocation needs neither.
     """
     shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
-    failure = context.memory.backoffs.get(action_key(shorten))
+    failure = context.memory.backoffs.get(backoff_key_of(shorten))
     if failure is None:
         return False
     return failure.reason == Reason.VAULT_REFUSED or grace_deadline <= context.now
 
 
-def _why_not_revoked(version: SecretVersion, *, revoke: bool) -> str | None:
+def _why_credential_is_left_to_expire(version: SecretVersion, *, revoke: bool) -> str | None:
     if version.leased and version.leased.unrevocable:
         return "Vault has not stored it, and cannot revoke it"
     return None if revoke else "nothing uses it, and `revoke` is not set"
@@ -501,7 +517,7 @@ def _revoke_or_rotate_after_grace(
     revocation = lease_action(
         version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first
     )
-    failure = context.memory.backoffs.get(action_key(revocation))
+    failure = context.memory.backoffs.get(backoff_key_of(revocation))
     if failure and failure.reason == Reason.REVOCATION_FAILED:
         put = {UNREVOCABLE: timestamp(now)}
         note = Annotate.for_version(version, reason=failure.reason, why=failure.message, put=put)
@@ -522,7 +538,7 @@ def _why_revoked_before_rollout(version: SecretVersion, swarm: SwarmView) -> str
     """Return the explanation for a revocation by `rotate --revoke-first`; empty for any other."""
     if version.leased is None or version.leased.at_once != REVOKE_BEFORE_ROLLOUT:
         return ""
-    used = version.id in swarm.used_ids and not swarm.has_unparsed_objects
+    used = version.id in swarm.used_secret_ids and not swarm.has_unparsed_objects
     return "an operator wants it revoked at once" + (", and services still use it" if used else "")
 
 
@@ -530,7 +546,7 @@ def _is_revocation_stuck(lease: Life, now: float) -> bool:
     return bool(lease.failed) or lease.ends + REVOCATION_OVERDUE_AFTER < now
 
 
-def _report_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
+def _next_step_for_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
     """Return the next step, with a hold, for a lease that Vault fails to revoke.
 
     Retrying is left to Vault. The failure goes through three stages:
@@ -573,7 +589,7 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
     """
     version = generation.mirror
     if generation.lease and _is_revocation_stuck(generation.lease, now):
-        return _report_stuck_revocation(version, generation.lease, now)
+        return _next_step_for_stuck_revocation(version, generation.lease, now)
     if not ends:
         return NextStep("it is gone in Vault; services leave it")
     foreign = generation.custody is not None and generation.custody.foreign

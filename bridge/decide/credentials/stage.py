@@ -25,8 +25,8 @@ from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import (
     CredentialStep,
     TendGeneration,
-    action_key,
     backoff_key_for_issuing,
+    backoff_key_of,
 )
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
@@ -157,7 +157,7 @@ def _why_credential_no_longer_works(generation: Generation, context: Context) ->
         return version.leased.dead
     if generation.revoked_issuer:
         return f"its issuer {generation.revoked_issuer} is revoked"
-    renewal = context.memory.backoffs.get(action_key(lease_renewal_action(version)))
+    renewal = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
     if renewal and renewal.reason == Reason.LEASE_VANISHED:
         return renewal.message
     return context.world.refused_logins.get(version.id)
@@ -178,11 +178,11 @@ def _generation_from_labels_and_vault(version: SecretVersion, context: Context) 
         return Generation(mirror=version, stage=GenerationStage.ENDED)
     if not version.identity.source.has_lease:
         return _generation_without_lease(version, leased, context)
-    generation = _observed_generation(version, view)
+    generation = _generation_from_latest_lookup(version, view)
     # Retiring is final, whatever Vault answers.
     if leased.retiring:
         return replace(generation, stage=GenerationStage.RETIRING)
-    if _belongs_to_another_owner(generation):
+    if _does_lease_belong_to_somebody_else(generation):
         return replace(generation, stage=GenerationStage.FOREIGN)
     # Without Vault's answer, nothing is concluded. If the lease is gone, its token is irrelevant.
     if view is None or (generation.unknown and not generation.lease_gone):
@@ -199,7 +199,9 @@ def _generation_from_labels_and_vault(version: SecretVersion, context: Context) 
     return _with_expiry_and_renewal_state(generation, context)
 
 
-def _observed_generation(version: SecretVersion, view: GenerationView | None) -> Generation:
+def _generation_from_latest_lookup(
+    version: SecretVersion, view: GenerationView | None
+) -> Generation:
     """Build a ``Generation`` from the latest lookup of a version's lease and custody token.
 
     Its stage is always ``ALIVE``; the caller works out the real one.
@@ -219,7 +221,7 @@ def _observed_generation(version: SecretVersion, view: GenerationView | None) ->
     )
 
 
-def _belongs_to_another_owner(generation: Generation) -> bool:
+def _does_lease_belong_to_somebody_else(generation: Generation) -> bool:
     """Return whether a version's labels name a lease or token that is not this bridge's.
 
     A custody token that does not fit the present configuration is normally no proof of that. It is
@@ -239,7 +241,7 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
     The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
     """
     version, lease, custody = generation.mirror, generation.lease, generation.custody
-    backoff = context.memory.backoffs.get(action_key(lease_renewal_action(version)))
+    backoff = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
     if backoff and not backoff.passes:
         generation = replace(generation, trouble=backoff.message)
     source = version.lease_role
@@ -322,11 +324,11 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
     if source.ending == InvalidatedBy.ROTATION:
         is_fresh = queried_at > memory.first_observed_at(version.id, now)
         state = source.state_of(version, document, started, looked=is_fresh)
-        replaced = state.unknown and _has_later_password(version, context)
+        replaced = state.unknown and _has_newer_password_of_same_role(version, context)
         return CredentialState(None, over=True) if replaced else state
     is_fresh = queried_at > memory.event_time(version.id, version.created, now)
     state = source.state_of(version, document, started, looked=is_fresh)
-    observed = _observed_generation(version, context.vault.generations.get(version.id))
+    observed = _generation_from_latest_lookup(version, context.vault.generations.get(version.id))
     if observed.lease_gone or (state.life and state.life.ends <= now):
         return CredentialState(None, state.hard_end, over=True)
     if observed.lease and observed.lease.revoked_issuer:
@@ -336,7 +338,7 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
     return replace(state, unknown=state.unknown or observed.unknown)
 
 
-def _has_later_password(version: SecretVersion, context: Context) -> bool:
+def _has_newer_password_of_same_role(version: SecretVersion, context: Context) -> bool:
     """Return whether the swarm has a newer password of the same static role as this version.
 
     This version's password is then invalid.
@@ -344,13 +346,13 @@ def _has_later_password(version: SecretVersion, context: Context) -> bool:
     role = version.leased.role if version.leased else ""
     return any(
         map(
-            version.made_before,
+            version.was_created_in_vault_before,
             context.swarm.versions_of_static_role(version.identity.source, role),
         )
     )
 
 
-def has_expired(version: SecretVersion, context: Context) -> bool:
+def did_missing_credential_expire(version: SecretVersion, context: Context) -> bool:
     """Return whether a credential that is gone from Vault expired, rather than being revoked.
 
     It expired if its expiry had passed when a lookup first failed to find it, as after an outage of
@@ -389,7 +391,7 @@ def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> f
         expiries.append(generation.longest)  # the role's max_ttl
     if lease and (generation.trouble or not lease.renewable):
         expiries.append(lease.ends)  # Vault refuses to renew it
-    elif lease and _is_renewal_capped(generation.mirror, lease, role):
+    elif lease and _did_renewal_grant_shorter_ttl(generation.mirror, lease, role):
         expiries.append(lease.ends)  # the latest renewal has reached a maximum
     if custody and custody.foreign:
         expiries.append(custody.ends)  # the bridge never renews it
@@ -400,7 +402,7 @@ def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> f
     return min(expiries, default=None)
 
 
-def _is_renewal_capped(
+def _did_renewal_grant_shorter_ttl(
     version: SecretVersion, lease: Life, role: Document | Unreadable | None
 ) -> bool:
     """Return whether a lease's last renewal granted a shorter TTL than usual.
@@ -501,6 +503,7 @@ __getattr__ = retired_names(__name__)
 
 
 # Former names, which are released.
+has_expired = did_missing_credential_expire
 why_vanished = why_credential_was_lost
 Stage = GenerationStage
 vanished = times_leases_were_first_missing

@@ -76,7 +76,7 @@ def _with_unusable_generations_marked(
     )
 
 
-def with_kv_leases(
+def with_leases_from_kv_checked(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> SecretTarget:
     """Check the leases of credentials that somebody else issues and writes to a KV path.
@@ -173,7 +173,7 @@ def may_update_explain_failure(service: Service, context: Context) -> bool:
     changes = []
     for version in context.swarm.versions_rolling_to(context.instance, service.id):
         has_left = version.is_quarantined_for(service.id) and version.id not in service.secret_ids
-        if not has_left and (record := version.open_record(service.id)):
+        if not has_left and (record := version.open_rollout_record(service.id)):
             changes.append(SecretChange(version, record))
     if is_paused and not (
         changes and all(change.matches_task_template(service) for change in changes)
@@ -219,6 +219,7 @@ def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
 
 
 # Former names, which are released.
+with_kv_leases = with_leases_from_kv_checked
 with_generations = with_usable_generation
 with_former_generations = with_former_role_generations
 failed = has_generation_failed

@@ -71,7 +71,7 @@ def _infer_metadata_by_path(
         leader_error = vault_errors.get(secret.name) or vault_errors.get(ALL_SECRETS)
         document = leader_error or secret.source.inferred(of_source, refused)
         if document:
-            paths[secret.source] = _more_informative_document(paths[secret.source], document)
+            paths[secret.source] = _more_informative_vault_read(paths[secret.source], document)
     return paths
 
 
@@ -98,21 +98,23 @@ def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
     A tree cannot be listed then, so it adds only the paths that are already mirrored and still
     needed.
     """
-    return resolve_trees_and_labels(configured, World(_unqueried_vault(swarm.as_of), swarm)).desired
+    return resolve_trees_and_labels(
+        configured, World(_empty_vault_view(swarm.as_of), swarm)
+    ).desired
 
 
 def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration plus every already mirrored secret of its trees, even if unused."""
     names = {v.secret for v in swarm.versions if v.instance == configured.instance}
-    expanded_trees = expand_trees(configured, World(_unqueried_vault(swarm.as_of), swarm), names)
+    expanded_trees = expand_trees(configured, World(_empty_vault_view(swarm.as_of), swarm), names)
     return replace(configured, secrets=(*configured.secrets, *expanded_trees.secrets))
 
 
-def _unqueried_vault(now: float) -> VaultView:
+def _empty_vault_view(now: float) -> VaultView:
     return VaultView(as_of=now, paths={}, inferred=True)
 
 
-def _more_informative_document(
+def _more_informative_vault_read(
     one: Document | Unreadable, other: Document | Unreadable
 ) -> Document | Unreadable:
     """Choose between two inferred reads of one Vault path.

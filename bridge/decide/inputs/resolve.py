@@ -21,7 +21,7 @@ from bridge.model.configuration.desired import (
     DesiredSecret,
     Grant,
     Mapping,
-    is_granted,
+    may_request_secret_by_label,
 )
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
@@ -85,7 +85,9 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
     secrets = {secret.name: secret for secret in (*configured.secrets, *expanded_trees.secrets)}
     added: defaultdict[str, list[Mapping]] = defaultdict(list)
     holds = [*expanded_trees.holds.values(), *_refused_adoption_holds(adopts, secrets, configured)]
-    for name, result in _resolve_labels(labelled, secrets, expanded_trees, configured):
+    for name, result in _resolve_labels_that_request_secrets(
+        labelled, secrets, expanded_trees, configured
+    ):
         if isinstance(result, Mapping):
             added[name].append(result)
         else:
@@ -102,7 +104,9 @@ def _requested_secret_names(
 
     A label counts only if ``grants`` allows its service to request that name.
     """
-    granted = {n for s in labelled for n in s.asks if is_granted(grants, s.name, n)}
+    granted = {
+        n for s in labelled for n in s.asks if may_request_secret_by_label(grants, s.name, n)
+    }
     return granted.union(name for name, request in adopts.items() if not request.refused)
 
 
@@ -123,7 +127,7 @@ def _refused_adoption_holds(
             yield Hold(secret=name, reason=Reason.WISH_REFUSED, message=message)
 
 
-def _resolve_labels(
+def _resolve_labels_that_request_secrets(
     labelled: Iterable[Service],
     secrets: Map[str, DesiredSecret],
     expanded_trees: ExpandedTrees,
@@ -138,12 +142,14 @@ def _resolve_labels(
         for name in service.asks:
             # An entry in the configuration wins over the label.
             if (name, service.name) not in listed:
-                result = _resolve_label(service, name, secrets, expanded_trees, configured)
+                result = _resolve_label_that_requests_secret(
+                    service, name, secrets, expanded_trees, configured
+                )
                 if result:
                     yield name, result
 
 
-def _resolve_label(
+def _resolve_label_that_requests_secret(
     service: Service,
     name: str,
     secrets: Map[str, DesiredSecret],
@@ -157,7 +163,7 @@ def _resolve_label(
     """
     label = f"the label {PREFIX}{name if name != PREFIX else ''} of {service.name}"
     hold = Hold(secret=name, reason=Reason.LABEL_MISTAKEN, message="", service=service.name)
-    if not is_granted(configured.discovery, service.name, name):
+    if not may_request_secret_by_label(configured.discovery, service.name, name):
         # Another bridge may have a secret of that name, and judges the label itself.
         if name not in secrets and not expanded_trees.has_path_for_name(name):
             return None

@@ -38,7 +38,7 @@ from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True)
-class _NameClaim:
+class _PathWithSecretName:
     """A path in a tree, and the secret name that the tree would give it."""
 
     tree: Tree
@@ -59,7 +59,7 @@ class _TreeListing:
             to ``invalid_or_contested`` or ``always_mirrored``.
     """
 
-    claims: Mapping[str, tuple[_NameClaim, ...]]
+    claims: Mapping[str, tuple[_PathWithSecretName, ...]]
     invalid_or_contested: frozenset[str]
     always_mirrored: frozenset[str]
     counts: Mapping[Tree, int]
@@ -108,8 +108,10 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     """
     trees = configured.trees
     if not trees:
-        return ExpandedTrees((), {}, _index_listings(()), ())
-    listed = _index_listings(tuple((tree, _listed_paths_of(tree, world.vault)) for tree in trees))
+        return ExpandedTrees((), {}, _index_paths_by_secret_name(()), ())
+    listed = _index_paths_by_secret_name(
+        tuple((tree, _listed_paths_of(tree, world.vault)) for tree in trees)
+    )
     resolver = _NameResolver(
         configured=configured,
         swarm=world.swarm,
@@ -126,7 +128,7 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     ):
         needed[name.lower()].add(name)
     holds = (
-        _holds_from_leader(world.vault)
+        _tree_holds_published_by_leader(world.vault)
         if world.vault.inferred
         else _tree_holds(trees, listed, world.vault)
     )
@@ -142,7 +144,7 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault.inferred)
 
 
-def tree_of(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
+def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
     """Return the first tree that turns the KV path ``source`` into the secret ``name``; or None."""
     for tree in trees:
         path = tree.place.path_of(source)
@@ -183,11 +185,11 @@ class _NameResolver:
         A name is left out once its path is known to be gone, or after `forget`.
         """
         for tree in self.configured.trees:
-            unlisted = self._unlisted_folders(tree, vault)
+            unlisted = self._folders_with_unknown_paths(tree, vault)
             for version in self._versions_kept_without_service(tree, is_fully_listed=not unlisted):
                 name, source = version.secret, version.identity.source
                 path = tree.place.path_of(source)
-                if path is None or self._is_forgotten_or_gone(name, vault):
+                if path is None or self._is_secret_forgotten_or_path_gone(name, vault):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
                 if path.startswith(unlisted) or any(claim.source == source for claim in claims):
@@ -205,14 +207,14 @@ class _NameResolver:
         ids = (
             swarm.version_by_id.keys()
             if tree.mirror_all and not is_fully_listed
-            else swarm.aliased_ids
+            else swarm.version_ids_held_by_aliases
         )
         for version in filter(None, map(swarm.version_by_id.get, ids)):
             is_ours = version.instance == self.configured.instance
             if is_ours and version.secret.lower() not in self.entries:
                 yield version
 
-    def _is_forgotten_or_gone(self, name: str, vault: VaultView) -> bool:
+    def _is_secret_forgotten_or_path_gone(self, name: str, vault: VaultView) -> bool:
         """Return whether an operator ran `forget` for a secret, or its KV path is gone.
 
         The path counts as gone if the leader has reported that.
@@ -222,7 +224,7 @@ class _NameResolver:
             return True
         return self.swarm.pending_request(RequestCommand.FORGET, name) is not None
 
-    def _unlisted_folders(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
+    def _folders_with_unknown_paths(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
         """Return the folders of a tree whose paths are not fully known; "" is the whole tree.
 
         Either Vault could not list them, or the tree has more paths than ``max_secrets``.
@@ -264,7 +266,7 @@ class _NameResolver:
 
     def _paths_competing_for_name(
         self, lower: str, needed: set[str]
-    ) -> tuple[list[_NameClaim], _NameClaim | None]:
+    ) -> tuple[list[_PathWithSecretName], _PathWithSecretName | None]:
         """Return all KV paths that would get a secret name, and which of them already has it.
 
         A path has the name if it is already mirrored under it. The second value is None if none is.
@@ -276,7 +278,9 @@ class _NameResolver:
             claims.append(mirrored)  # it keeps its name although it is not listed (I9)
         return claims, mirrored
 
-    def _why_name_is_unavailable(self, lower: str, chosen: _NameClaim, *, alone: bool) -> str:
+    def _why_name_is_unavailable(
+        self, lower: str, chosen: _PathWithSecretName, *, alone: bool
+    ) -> str:
         """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
 
         The text is a clause to append to the name, such as ", which Docker does not allow".
@@ -292,22 +296,22 @@ class _NameResolver:
             return f", which Docker does not allow: {_ALLOWED_NAME_TEXT}"
         return "" if alone else ", and that is one name to Docker"
 
-    def _path_already_mirrored_as(self, names: Iterable[str]) -> _NameClaim | None:
+    def _path_already_mirrored_as(self, names: Iterable[str]) -> _PathWithSecretName | None:
         """Return the tree's path that is already mirrored under one of these names; or None."""
         for name in names:
             for version in self.swarm.versions_of(self.configured.instance, name)[:1]:
                 source = version.identity.source
                 if source in self.sources:
                     continue
-                if tree := tree_of(name, source, self.configured.trees):
-                    return _NameClaim(tree, name, source)
+                if tree := tree_that_provides_secret(name, source, self.configured.trees):
+                    return _PathWithSecretName(tree, name, source)
         return None
 
 
 _ALLOWED_NAME_TEXT = f"at most {MAX_NAME} letters, digits, `_`, `-` and `.`"
 
 
-def _name_clash_hold(claims: Sequence[_NameClaim], outcome: str) -> Hold:
+def _name_clash_hold(claims: Sequence[_PathWithSecretName], outcome: str) -> Hold:
     sources = " and ".join(str(claim.source) for claim in claims[:3])
     more = f" and {len(claims) - 3} more" if len(claims) > 3 else ""  # noqa: PLR2004 - as above
     message = (
@@ -331,18 +335,18 @@ def _exceeds_max_secrets(tree: Tree, counts: Mapping[Tree, int]) -> bool:
 
 
 @lru_cache(maxsize=8)
-def _index_listings(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeListing:
+def _index_paths_by_secret_name(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeListing:
     """Index the trees' KV paths by the secret name that each would get.
 
     The result is cached, since the paths rarely change between cycles.
     """
-    claims: defaultdict[str, dict[tuple[str, Source], _NameClaim]] = defaultdict(dict)
+    claims: defaultdict[str, dict[tuple[str, Source], _PathWithSecretName]] = defaultdict(dict)
     counts: dict[Tree, int] = {}
     for tree, paths in lists:
         included = [path for path in paths if tree.includes(path)]
         counts[tree] = len(included)
         for path in included:
-            claim = _NameClaim(tree, tree.name_of(path), tree.place.below(path))
+            claim = _PathWithSecretName(tree, tree.name_of(path), tree.place.below(path))
             claims[claim.name.lower()].setdefault((claim.name, claim.source), claim)
     by_name = {lower: tuple(rivals.values()) for lower, rivals in claims.items()}
     within_limit = {
@@ -359,7 +363,7 @@ def _index_listings(lists: tuple[tuple[Tree, tuple[str, ...]], ...]) -> _TreeLis
     return _TreeListing(by_name, frozenset(odd), frozenset(always), counts)
 
 
-def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
+def _tree_holds_published_by_leader(vault: VaultView) -> dict[str, Hold]:
     """Return the holds of trees and their paths, as the leader has published them.
 
     A command that does not query Vault cannot work them out itself.
@@ -373,13 +377,22 @@ def _holds_from_leader(vault: VaultView) -> dict[str, Hold]:
 
 def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -> dict[str, Hold]:
     """Return a hold for each tree that cannot be fully listed or is too large, by name pattern."""
-    holds = (_tree_hold(tree, vault.result_for(tree.place), listed.counts[tree]) for tree in trees)
+    holds = (
+        _hold_if_tree_is_unlistable_or_too_large(
+            tree, vault.result_for(tree.place), listed.counts[tree]
+        )
+        for tree in trees
+    )
     return {hold.secret: hold for hold in holds if hold}
 
 
-def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold | None:
+def _hold_if_tree_is_unlistable_or_too_large(
+    tree: Tree, listing: Document | Unreadable, count: int
+) -> Hold | None:
     if isinstance(listing, Unreadable):
-        return _make_hold(tree, listing.reason, listing.message, waits=listing == NOT_READ_YET)
+        return _hold_for_whole_tree(
+            tree, listing.reason, listing.message, waits=listing == NOT_READ_YET
+        )
     if not isinstance(listing, PathList):
         return None
     if count > tree.max_secrets:
@@ -387,15 +400,15 @@ def _tree_hold(tree: Tree, listing: Document | Unreadable, count: int) -> Hold |
             f"{count} paths below {tree.place} are more than `max_secrets: {tree.max_secrets}`, so"
             " nothing new is mirrored: narrow `prefix`, `include` or `exclude`, or raise it"
         )
-        return _make_hold(tree, Reason.TOO_MANY_SECRETS, message)
+        return _hold_for_whole_tree(tree, Reason.TOO_MANY_SECRETS, message)
     if listing.denied:
         folders = ", ".join(f"{tree.place}{folder}" for folder in listing.denied[:3])
         message = f"the bridge's token may not list {folders}, so nothing in it is found"
-        return _make_hold(tree, Reason.PERMISSION_DENIED, message)
+        return _hold_for_whole_tree(tree, Reason.PERMISSION_DENIED, message)
     return None
 
 
-def _make_hold(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
+def _hold_for_whole_tree(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=tree.name, reason=reason, message=message, waits=waits)
 
 

@@ -29,8 +29,8 @@ from bridge.model.cycle.actions import (
     MintGeneration,
     RollService,
     TendGeneration,
-    action_key,
     affected_names,
+    backoff_key_of,
     is_backoff_key_of_create_secret,
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
@@ -88,7 +88,7 @@ def next_memory(
         vanished=times_leases_were_first_missing(context),
         lives=last_known_credential_lifetimes(context),
         dates=memory.event_times(events, now),
-        met=_first_seen_times(context),
+        met=_when_swarm_objects_were_first_seen(context),
         trials=times_on_aliased_versions(context),
     )
 
@@ -115,7 +115,7 @@ def _updated_backoffs(
     """Return the backoff of each failed action; an action that succeeded loses its backoff."""
     backoffs = {key: b for key, b in memory.backoffs.items() if b.until > now - LONGEST_BACKOFF}
     for outcome in outcomes:
-        key = action_key(outcome.action)
+        key = backoff_key_of(outcome.action)
         if outcome.result in _FIRST_RETRY_DELAYS:
             backoffs[key] = _backoff_after_failure(outcome, backoffs.get(key), now)
         else:
@@ -141,7 +141,7 @@ def _recent_service_update_times(
     return rolls
 
 
-def _first_seen_times(context: Context) -> Mapping[tuple[str, float], float]:
+def _when_swarm_objects_were_first_seen(context: Context) -> Mapping[tuple[str, float], float]:
     """Return when this process first saw each version, task on a down node, and service update.
 
     The key of an update is ``(service id, start of the update)``. The key of a version or task is

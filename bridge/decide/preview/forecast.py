@@ -15,7 +15,7 @@ from math import ceil
 
 from bridge.decide.cycle import decide
 from bridge.decide.rollout.admitting.waves import waves_for
-from bridge.model.configuration.desired import AskedBy, Desired, Rollout, wave_of
+from bridge.model.configuration.desired import AskedBy, Desired, Rollout, wave_index_of
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -43,13 +43,13 @@ from bridge.model.stored.docker_secret import (
 )
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.requests import REQUEST_PREFIX, read_operator_requests
-from bridge.model.swarm.by_version import with_adopted_aliases
+from bridge.model.swarm.by_version import with_files_of_aliases_filled_in
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy
 
 _FORECAST_TTL = 10.0 * 365 * 86400
@@ -90,7 +90,7 @@ def forecast_changes(
     changes = assign_waves(_changes_to_show(plan, next_plan, world.swarm, stuck), desired)
     rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
     created = {name for c in changes if c.kind == ChangeKind.CREATE for name in c.secrets}
-    holds = tuple(_remaining_holds(plan, next_plan, stuck, rolled))
+    holds = tuple(_holds_that_remain_after_plan(plan, next_plan, stuck, rolled))
     reported = rolled | {(hold.secret, hold.service) for hold in holds}
     return Forecast(
         changes=changes,
@@ -120,7 +120,7 @@ def _simulate_adoptions(
     if not adoptions:
         return world, plan
     adopted = simulate_plan(desired.instance, world, replace(plan, chains=tuple(adoptions)), now)
-    adopted = replace(adopted, swarm=with_adopted_aliases(adopted.swarm))
+    adopted = replace(adopted, swarm=with_files_of_aliases_filled_in(adopted.swarm))
     return adopted, decide(desired, adopted, memory, now)
 
 
@@ -234,7 +234,7 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
             case MintGeneration():
                 issued = _simulated_credential_secret(instance, action, vault, now)
                 secrets |= _simulated_secret_for_each_file(action, issued)
-                vault = _with_valid_generation(vault, action, issued, now)
+                vault = _vault_view_with_simulated_credential(vault, action, issued, now)
             case Annotate() if action.secret_id in secrets:
                 annotated = secrets[action.secret_id]
                 kept = {k: v for k, v in annotated.labels.items() if k not in action.drop}
@@ -305,10 +305,10 @@ def _simulated_generation_labels(
             source.role_name, "planned", parse_seconds(issued_at) + _FORECAST_TTL, ""
         )
     non_empty = {key: value for key, value in credential_labels.items() if value}
-    return {**labels_of(instance, action.secret, identity), **non_empty, **action.labels}
+    return {**identity_labels(instance, action.secret, identity), **non_empty, **action.labels}
 
 
-def _with_valid_generation(
+def _vault_view_with_simulated_credential(
     vault: VaultView, action: MintGeneration, issued: DockerSecret, now: float
 ) -> VaultView:
     """Return the view of Vault as it would be if the simulated credential ``issued`` were valid."""
@@ -370,7 +370,7 @@ def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, .
     for change in changes:
         moves = () if change.back else change.moves
         waves = [orders.get(move.secret, desired.rollout.waves) for move in moves]
-        positions = [wave_of(change.service, order) for order in waves if order]
+        positions = [wave_index_of(change.service, order) for order in waves if order]
         if positions:
             wave_by_change[change.id] = min(positions)
     if len(set(wave_by_change.values())) < 2:  # noqa: PLR2004 - a single wave gets no number
@@ -505,7 +505,7 @@ def _change_for_revocation_or_removal(
     )
 
 
-def _remaining_holds(
+def _holds_that_remain_after_plan(
     plan: Plan,
     next_plan: Plan,
     stuck: Mapping[_SecretAndService, Hold],

@@ -35,7 +35,7 @@ def must_decide_all_secrets(before: Context, after: Context) -> bool:
         return True
     if before.swarm.whole_view != after.swarm.whole_view:
         return True  # the comparison of two views leaves this field out
-    return _holds_affecting_all_secrets(before) != _holds_affecting_all_secrets(after)
+    return _inputs_that_can_hold_all_secrets(before) != _inputs_that_can_hold_all_secrets(after)
 
 
 def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
@@ -62,7 +62,7 @@ def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
         standing_in_files=frozenset(),
         needed_files=frozenset(),
         unclear=frozenset(),
-        # ``_holds_affecting_all_secrets`` has the only part of this that a rule reads.
+        # ``_inputs_that_can_hold_all_secrets`` has the only part of this that a rule reads.
         audit=None,
         # No reused result depends on these.
         as_of=0.0,
@@ -72,7 +72,7 @@ def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
     )
 
 
-def _holds_affecting_all_secrets(context: Context) -> tuple[object, ...]:
+def _inputs_that_can_hold_all_secrets(context: Context) -> tuple[object, ...]:
     """Return the inputs that can hold every secret at once, to compare them between cycles.
 
     These are the pause of all secrets, the error that keeps audit evidence from being written, and

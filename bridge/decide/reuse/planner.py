@@ -31,7 +31,7 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, affected_names
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan, only_mirrors
+from bridge.model.cycle.plan import Plan, only_mirrors_kv_versions
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -108,7 +108,7 @@ class IncrementalPlanner:
                 keys_of_changed_inputs(before, inputs),
                 self._keys_due_for_new_decision(before, inputs, postpones),
             )
-            self._decide_group(keys, resolved, inputs)
+            self._decide_group_and_update_cache(keys, resolved, inputs)
         if self._is_reusable:
             self._inputs = inputs
         return self._plan
@@ -139,7 +139,7 @@ class IncrementalPlanner:
 
     def object_ids_that_actions_depend_on(self, chains: Iterable[Chain]) -> set[str]:
         """Return the ids of the services and Docker secrets on which these actions depend."""
-        return self._group_of(_keys_of_affected_objects(chains)).ids
+        return self._group_of(_keys_of_objects_changed_by_actions(chains)).ids
 
     # --- what to decide ---------------------------------------------------------------------------
 
@@ -186,7 +186,7 @@ class IncrementalPlanner:
     def _is_secret_synced_and_idle(self, secret: str) -> bool:
         return secret in self._results and self._results[secret].is_synced_and_idle
 
-    def _with_one_running_service(self, group: LinkedObjects) -> LinkedObjects:
+    def _with_running_service_per_shared_secret(self, group: LinkedObjects) -> LinkedObjects:
         """Return the group, plus one running service for each secret that is used outside it too.
 
         Such a secret is decided with only the services in the group. If none of those has a running
@@ -229,29 +229,31 @@ class IncrementalPlanner:
         if self._is_reusable:
             self._cache_results(decided, results_by_secret(decided))
 
-    def _decide_group(
+    def _decide_group_and_update_cache(
         self, keys: set[Key], resolved: ResolvedConfiguration, inputs: Context
     ) -> None:
         if not keys:
             self.decided_count = 0
             return
-        group = self._with_one_running_service(
+        group = self._with_running_service_per_shared_secret(
             self._with_next_queued_services(self._group_of(keys), inputs)
         )
-        decided = _decide_for_group(resolved, inputs, group)
+        decided = _decide_group_in_isolation(resolved, inputs, group)
         if decided.credentials.frozen:
             # Half of these secrets are missing in Vault. If fewer than half of a larger group are,
             # that is true of all secrets too.
             sample = resolved.desired.secrets[: _SAMPLE_FACTOR * len(decided.versions.targets)]
             group = self._group_of((*group.keys, *(secret_key(s.name) for s in sample)))
-            decided = _decide_for_group(resolved, inputs, group)
+            decided = _decide_group_in_isolation(resolved, inputs, group)
         if depends_on_whole_swarm(decided):
             self._decide_all_secrets(resolved, inputs)
             return
 
         results = results_by_secret(decided)
         if disturbed := self._extend_results_to_all_services(results, group):
-            self._decide_group(keys.union(map(secret_key, disturbed)), resolved, inputs)
+            self._decide_group_and_update_cache(
+                keys.union(map(secret_key, disturbed)), resolved, inputs
+            )
             return
 
         for name in group.secrets:
@@ -315,7 +317,7 @@ class IncrementalPlanner:
         plan = _with_cached_results(plan, reused, self._service_deadlines.values())
         return replace(
             plan,
-            chains=(*filterfalse(only_mirrors, plan.chains), *reports.chains),
+            chains=(*filterfalse(only_mirrors_kv_versions, plan.chains), *reports.chains),
             holds=reports.holds,
             conditions=reports.conditions,
             notices=reports.notices,
@@ -376,7 +378,7 @@ def _with_cached_results(
     )
 
 
-def _decide_for_group(
+def _decide_group_in_isolation(
     resolved: ResolvedConfiguration, inputs: Context, group: LinkedObjects
 ) -> PlanWithSteps:
     part, world = _inputs_of_group(resolved, inputs.world, group)
@@ -390,17 +392,19 @@ def _inputs_of_group(
     secrets = [secret for secret in resolved.desired.secrets if secret.name in names]
     if shared := group.shared_secrets:
         services = group.services
-        secrets = [_with_only_services(s, services) if s.name in shared else s for s in secrets]
+        secrets = [
+            _secret_limited_to_services(s, services) if s.name in shared else s for s in secrets
+        ]
     part = replace(resolved, desired=replace(resolved.desired, secrets=tuple(secrets)))
     return part, replace(world, swarm=group.view_of(world.swarm))
 
 
-def _with_only_services(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
+def _secret_limited_to_services(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
     """Return a copy of the secret that lists only the services named in ``services``."""
     return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
 
 
-def _keys_of_affected_objects(chains: Iterable[Chain]) -> Iterator[Key]:
+def _keys_of_objects_changed_by_actions(chains: Iterable[Chain]) -> Iterator[Key]:
     for chain in chains:
         for action in chain:
             yield from map(secret_key, affected_names(action)[0])

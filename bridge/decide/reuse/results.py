@@ -33,7 +33,7 @@ from bridge.decide.versions.overdue import max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
-from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors
+from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors_kv_versions
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
@@ -215,7 +215,7 @@ def _split_plan_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResu
     for notice in plan.notices:
         results[notice.secret].notices += (notice,)
     for chain in plan.chains:
-        if only_mirrors(chain):
+        if only_mirrors_kv_versions(chain):
             results[_affected_secret_name(chain)].creations += (chain,)
         elif may_be_postponed(chain):
             results[_affected_secret_name(chain)].postponed += (chain,)
@@ -288,7 +288,7 @@ def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
 def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
     """Yield the names of the secrets with an action that is due, or a hold that soon ends."""
     for chain in plan.chains:
-        if not (only_mirrors(chain) or may_be_postponed(chain)):
+        if not (only_mirrors_kv_versions(chain) or may_be_postponed(chain)):
             yield from (name for action in chain for name in affected_names(action)[0])
     for hold in plan.holds:
         if not hold.secret or (hold.waits and hold.reason not in _QUEUE_REASONS):

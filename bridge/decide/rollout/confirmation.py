@@ -58,7 +58,7 @@ def services_blocking_confirmation(
             # A service at 0 that owes no proof leaves the others' proof standing.
             if rollout.service.desired_tasks:
                 names.add(name)
-        elif name in names and now >= _proof_complete_at(rollout, version):
+        elif name in names and now >= _time_when_service_confirms_version(rollout, version):
             names.remove(name)
     return frozenset(names)
 
@@ -91,7 +91,7 @@ def _time_when_service_kind_is_known(rollout: ServiceRollout, version: SecretVer
     return min(outlasted_at, last_exit + service.restart_delay + RECENT_FAILURE_SECONDS)
 
 
-def _proof_complete_at(rollout: ServiceRollout, version: SecretVersion) -> float:
+def _time_when_service_confirms_version(rollout: ServiceRollout, version: SecretVersion) -> float:
     """Return when a service of known kind will have shown that it works on the version.
 
     Return 0 if it already has, and infinity if none of its present tasks can be expected to show
@@ -198,7 +198,7 @@ def _explain_why_version_is_unconfirmed(
         steps: Steps = (read_log, replace(as_worker, then=True), as_server, deploy)
         if not _has_task_exited_with_0_on_version(rollout, version) and ends_at < inf:
             message = f"{unproved}. Its task does so by staying up until {timestamp(ends_at)}"
-    elif is_labelled and now < (ends_at := _proof_complete_at(rollout, version)):
+    elif is_labelled and now < (ends_at := _time_when_service_confirms_version(rollout, version)):
         message, steps = unproved, (read_log,)
         if ends_at < inf:
             message += f". Its task does so by staying up until {timestamp(ends_at)}"
@@ -256,7 +256,7 @@ def _update_unconfirmed_label(
     if names and names != label.services:
         put = {UNCONFIRMED: replace(label, services=names).write()}
         yield Annotate.for_version(
-            version, reason=Reason.KIND_UNKNOWN, why=why_unconfirmed(names), put=put
+            version, reason=Reason.KIND_UNKNOWN, why=unconfirmed_version_message(names), put=put
         )
     elif version.unconfirmed and not names:
         reason, why = Reason.SUPERSEDED, "no service of unknown kind withholds its confirmation"
@@ -265,6 +265,6 @@ def _update_unconfirmed_label(
         yield Annotate.for_version(version, reason=reason, why=why, drop=frozenset({UNCONFIRMED}))
 
 
-def why_unconfirmed(names: frozenset[str]) -> str:
+def unconfirmed_version_message(names: frozenset[str]) -> str:
     """Return the log message that the services in ``names`` have yet to confirm a version."""
     return f"it is not confirmed, since tasks of {', '.join(sorted(names))} exit with 0"

@@ -17,7 +17,7 @@ from bridge.decide.rollout.admitting.waves import waves_for
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
-from bridge.model.configuration.desired import wave_of
+from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
@@ -37,7 +37,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     in_flight = _service_ids_in_flight(rollouts, context)
     repairs = _service_ids_under_repair(in_flight, rollouts)
     limit = _in_flight_limit(rollouts, context)
-    own, earlier = _bridge_service_and_those_due_before_it(rollouts, context)
+    own, earlier = _bridge_service_and_services_due_before_it(rollouts, context)
     awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
@@ -48,7 +48,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
         else:
             why = _why_waiting_for_max_in_flight(
-                rollout, repairs if _needs_repair(rollout) else in_flight, limit
+                rollout, repairs if _is_next_update_a_repair(rollout) else in_flight, limit
             )
             if why and rollout.service.id not in in_flight:
                 rollout.queue_position = _update_priority(rollout, first)
@@ -59,7 +59,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
         elif chain := _actions_to_update_service(rollout):
             chains.append(chain)
             in_flight.add(rollout.service.id)
-            if _needs_repair(rollout):
+            if _is_next_update_a_repair(rollout):
                 repairs.add(rollout.service.id)
     return tuple(chains)
 
@@ -79,11 +79,13 @@ def _services_to_update_before_bridge(
 def _service_ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
     in_flight = (rollout for rollout in rollouts if rollout.service.id in ids)
     return {
-        r.service.id for r in in_flight if _is_under_repair(r) or _is_replacing_leaked_credential(r)
+        r.service.id
+        for r in in_flight
+        if _is_running_update_a_repair(r) or _is_replacing_leaked_credential(r)
     }
 
 
-def _needs_repair(rollout: ServiceRollout) -> bool:
+def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
     """Return whether the service's next update is queued as a repair.
 
     When ``max_in_flight`` is applied to a repair, only the other repairs are counted.
@@ -102,7 +104,7 @@ def _needs_repair(rollout: ServiceRollout) -> bool:
     )
 
 
-def _is_under_repair(rollout: ServiceRollout) -> bool:
+def _is_running_update_a_repair(rollout: ServiceRollout) -> bool:
     """Return whether the service's running update is a repair, or is about to be rolled back."""
     previous_ids = rollout.service.previous or ()
     for change in rollout.status.changes:
@@ -160,7 +162,7 @@ def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context)
         if not (rollout.status.in_flight or unwritten_failure or rollout.service.id in unanswered):
             continue
         # An ordinary rollout that takes a service down keeps counting until it has a verdict.
-        if not (_is_under_repair(rollout) and rollout.history.is_down()):
+        if not (_is_running_update_a_repair(rollout) and rollout.history.is_down()):
             in_flight.add(rollout.service.id)
     return in_flight
 
@@ -177,13 +179,13 @@ def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
         if (
             wanted
             and not wanted.is_rollout_complete
-            and not wanted.is_untried_by(rollout.service.id)
+            and not wanted.is_unproved_for_lack_of_tasks(rollout.service.id)
         ):
             return True  # the version is still being rolled out
     return False
 
 
-def _bridge_service_and_those_due_before_it(
+def _bridge_service_and_services_due_before_it(
     rollouts: Sequence[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
     """Return the bridge's own Swarm service, and the services to update before it.
@@ -199,10 +201,12 @@ def _bridge_service_and_those_due_before_it(
     if own is None or own.rolls_back:
         return None, []
     since = max(binding.wanted.created for binding in own.ready if binding.wanted)
-    return own, [rollout for rollout in rollouts if _gets_version_no_newer_than(rollout, since)]
+    return own, [
+        rollout for rollout in rollouts if _gets_version_created_no_later_than(rollout, since)
+    ]
 
 
-def _gets_version_no_newer_than(rollout: ServiceRollout, at: float) -> bool:
+def _gets_version_created_no_later_than(rollout: ServiceRollout, at: float) -> bool:
     """Return whether the service gets a version that was created at or before the time ``at``.
 
     Both the running update and the changes that are ready for the next one count.
@@ -220,8 +224,8 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
     tasks goes first, because the update may fix it.
     """
     orders = (waves_for(b.target.secret, rollout.context.desired) for b in rollout.ready)
-    wave = min(wave_of(rollout.service.name, waves) for waves in orders)
-    is_intact = not _needs_repair(rollout)
+    wave = min(wave_index_of(rollout.service.name, waves) for waves in orders)
+    is_intact = not _is_next_update_a_repair(rollout)
     has_tasks = not rollout.status.lacks_tasks
     return not rollout.rolls_back, is_intact, rollout not in first, wave, has_tasks
 
@@ -319,13 +323,13 @@ def _reason_to_roll_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
     # it returns to a version that it had
     if any(new.finished_rollout_to(service_id) for _, new in moves):
-        return _reason_to_roll_again(rollout, [new for _, new in moves])
+        return _reason_to_return_to_version_it_had(rollout, [new for _, new in moves])
     if all(old and old.identity == new.identity for old, new in moves):
         return Reason.CONTENT_CHANGED, "its version was recreated as the configuration is now"
     return Reason.NEW_VERSION, "a newer version is mirrored"
 
 
-def _reason_to_roll_again(
+def _reason_to_return_to_version_it_had(
     rollout: ServiceRollout, versions: Sequence[SecretVersion]
 ) -> tuple[Reason, str]:
     for version in versions:

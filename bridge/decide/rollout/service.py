@@ -121,7 +121,7 @@ class ServiceRollout:
     def has_stayed_up(self) -> bool:
         """Whether all desired tasks have run long enough to count as stable.
 
-        That takes ``TaskHistory.seconds_until_task_is_steady`` seconds. A later failure is a new
+        That takes ``TaskHistory.seconds_to_count_as_staying_up`` seconds. A later failure is a new
         failure, and no longer part of an earlier crash loop.
         """
         return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
@@ -129,7 +129,7 @@ class ServiceRollout:
     def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
         """Return whether at least ``count`` of the tasks have run long enough to count as stable.
 
-        That takes ``TaskHistory.seconds_until_task_is_steady`` seconds. A worker's tasks exit
+        That takes ``TaskHistory.seconds_to_count_as_staying_up`` seconds. A worker's tasks exit
         sooner than that. For a worker it is therefore enough that no run has failed in that time,
         and no task is missing. Return False if the service's ``verify`` probe has failed.
         """
@@ -138,11 +138,11 @@ class ServiceRollout:
             return False
         ids = {task.id for task in tasks}
         if ids.isdisjoint(self.observed.progress.runs.regular):
-            return sum(task.id in ids for task in history.steady_tasks(now)) >= count
+            return sum(task.id in ids for task in history.tasks_that_have_stayed_up(now)) >= count
         # No task of a worker gets old.
         has_failed = any(
             history.tasks_with_outcome(
-                FAILED_RUN_OUTCOMES, after=now - history.seconds_until_task_is_steady
+                FAILED_RUN_OUTCOMES, after=now - history.seconds_to_count_as_staying_up
             )
         )
         return not (has_failed or self.status.lacks_tasks)
@@ -225,7 +225,9 @@ class ServiceRollout:
         No Swarm event announces that moment.
         """
         self.wake += [
-            task.seen + self.history.seconds_until_task_is_steady for task in tasks if task.running
+            task.seen + self.history.seconds_to_count_as_staying_up
+            for task in tasks
+            if task.running
         ]
 
     def add_finding(self, finding: StatusFinding) -> None:

@@ -33,7 +33,7 @@ from bridge.decide.rollout.reporting.file_fields import (
 )
 from bridge.decide.rollout.reporting.unrepaired import (
     hold_if_spec_has_removed_secret,
-    report_failing_while_held,
+    report_failing_service_with_held_update,
 )
 from bridge.decide.rollout.scheduler import schedule_updates
 from bridge.decide.rollout.service import ServiceRollout
@@ -86,7 +86,7 @@ def plan_rollouts(
     # A newer version makes a rollback or repair needless, but only if that version is not held.
     # Otherwise the service falls back to the rollback or repair. That may hold up the change of
     # another secret, which then falls back too.
-    while stranded := _fallbacks_for_held_services(rollouts):
+    while stranded := _fallback_changes_for_held_updates(rollouts):
         wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
         for rollout, fallbacks in stranded.items():
             bindings = {**rollout.bindings, **fallbacks}
@@ -96,7 +96,7 @@ def plan_rollouts(
             rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the fallback
     for rollout in rollouts:
         hold_if_spec_has_removed_secret(rollout)
-        report_failing_while_held(rollout)
+        report_failing_service_with_held_update(rollout)
     aliases = _coordinate_alias_switches(targets, users, context)
     updates = Decision(chains=schedule_updates(rollouts, context))
     gap_marks = []
@@ -150,7 +150,7 @@ def _assess_services_and_admit_changes(
     return rollouts, users
 
 
-def _fallbacks_for_held_services(
+def _fallback_changes_for_held_updates(
     rollouts: Sequence[ServiceRollout],
 ) -> dict[ServiceRollout, dict[str, Binding]]:
     """Return the rollbacks and repairs to make instead of updates to newer versions that are held.

@@ -16,7 +16,7 @@ from bridge.decide.rollout.binding.operator_rollbacks import record_operator_rol
 from bridge.decide.rollout.confirmation import (
     plan_unconfirmed_labels_and_holds,
     services_blocking_confirmation,
-    why_unconfirmed,
+    unconfirmed_version_message,
 )
 from bridge.decide.rollout.judging.records import (
     drop_abandoned_rollout_records,
@@ -187,7 +187,7 @@ def mark_good_if_proved(
             # One write has both labels, so that no crash leaves the version confirmed (I10).
             put[UNCONFIRMED] = UnconfirmedServices(names).write()
             reason = Reason.KIND_UNKNOWN
-            why = why_unconfirmed(names)
+            why = unconfirmed_version_message(names)
         yield Annotate.for_version(version, reason=reason, why=why, put=put, drop=drop)
 
 
@@ -203,7 +203,9 @@ def drop_labels_of_completed_requests(
         return
     if context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name):
         return  # the label may be the answer to that request
-    if all(r.is_treated_as_job or _has_finished_rollouts(r, target) for r in rollouts):
+    if all(
+        r.is_treated_as_job or _has_wanted_version_and_no_open_rollout(r, target) for r in rollouts
+    ):
         why = "what an operator asked for is done"
         for version in commanded:
             yield Annotate.for_version(
@@ -211,7 +213,7 @@ def drop_labels_of_completed_requests(
             )
 
 
-def _has_finished_rollouts(rollout: ServiceRollout, target: SecretTarget) -> bool:
+def _has_wanted_version_and_no_open_rollout(rollout: ServiceRollout, target: SecretTarget) -> bool:
     service_id, files = rollout.service.id, rollout.bindings[target.secret.name].files
     wanted = target.version_for_service(service_id)
     has_wanted = wanted is None or all(ref.secret_id == wanted.id for ref in files.references)

@@ -57,7 +57,7 @@ from bridge.model.swarm.service import Reference, Service, targets_conflict
 from bridge.model.swarm.spec import FileEdit, Swap, references_after_swap
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.suggestions import closest_name
-from bridge.model.versions.names import is_hand_made, name_of_file
+from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -199,14 +199,14 @@ def service_files_of(
     matched = _with_configured_reference_changes(
         service, name, by_file, ServiceFiles(references=references, becomes=becomes, drops=drops)
     )
-    return matched if matched.hold else _with_conflict_checks(service, name, matched, swarm)
+    return matched if matched.hold else _with_file_conflicts_reported(service, name, matched, swarm)
 
 
 def _current_and_former_names(
     name: str, file: str, former_names: Mapping[str, str]
 ) -> tuple[str, ...]:
     former = (former_name for former_name, its_file in former_names.items() if its_file == file)
-    return (name_of_file(name, file), *former)
+    return (docker_base_name_of_file(name, file), *former)
 
 
 def _unknown_file_hold(
@@ -254,7 +254,7 @@ def _file_fields_by_file(
 
 
 def _with_default_target(file: FileFields, name: str) -> FileFields:
-    return replace(file, target=file.target or name_of_file(name, file.file))
+    return replace(file, target=file.target or docker_base_name_of_file(name, file.file))
 
 
 def _with_configured_reference_changes(
@@ -266,7 +266,7 @@ def _with_configured_reference_changes(
     """
     edits, adds, hold = files.edits, files.adds, None
     for file, entries in by_file.items():
-        stem = name_of_file(name, file)
+        stem = docker_base_name_of_file(name, file)
         references = tuple(ref for ref in files.references if files.becomes[ref.target] == file)
         match = _match_file_fields_to_references(references, entries, stem)
         edits += match.edits
@@ -274,11 +274,11 @@ def _with_configured_reference_changes(
         if match.is_ambiguous:
             hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
     files = replace(files, edits=edits, adds=adds, hold=hold)
-    changes = _describe_changes(files)
+    changes = _describe_reference_changes(files)
     return replace(files, changes=changes) if changes else files
 
 
-def _with_conflict_checks(
+def _with_file_conflicts_reported(
     service: Service, name: str, files: ServiceFiles, swarm: SwarmView
 ) -> ServiceFiles:
     """Return ``files`` with a hold if its changes would make two of the service's files conflict.
@@ -351,7 +351,7 @@ def _service_file_hold(
 # --- descriptions --------------------------------------------------------------------------------
 
 
-def _describe_changes(files: ServiceFiles) -> tuple[str, ...]:
+def _describe_reference_changes(files: ServiceFiles) -> tuple[str, ...]:
     """Describe each difference between a service's secret references and the configuration."""
     changes: dict[str, None] = {}
     references = files.references
@@ -436,7 +436,9 @@ def _hand_made_secret_ids_to_replace(
         has_file: Whether the service already has this file from one of the bridge's versions.
     """
     name = names[0]
-    named = [ref for ref in _references_named(service, names) if ref.secret_id not in own]
+    named = [
+        ref for ref in _references_named_like_any_of(service, names) if ref.secret_id not in own
+    ]
     if not named:
         return frozenset()
     candidates = [
@@ -454,7 +456,7 @@ def _hand_made_secret_ids_to_replace(
     return _choose_hand_made_secret_to_replace(service, name, candidates)
 
 
-def _references_named(service: Service, names: Iterable[str]) -> Iterable[Reference]:
+def _references_named_like_any_of(service: Service, names: Iterable[str]) -> Iterable[Reference]:
     return dict.fromkeys(ref for name in names for ref in service.references_named_like(name))
 
 
@@ -552,7 +554,9 @@ def _hold_for_occupied_target(
     if theirs.secret_id in new:
         message = f"{service.name} cannot have both {one.target} and {other.target}"
         return _service_file_hold(service, swap.secret, message)
-    if swarm.is_managed(theirs.secret_id) and is_hand_made(swap.secret, theirs.secret_name):
+    if swarm.is_managed(theirs.secret_id) and is_named_like_hand_made_version(
+        swap.secret, theirs.secret_name
+    ):
         return _hold_for_secret_of_another_bridge(service, swap.secret, theirs, swarm)
     message = f"{service.name} has the secret {theirs.secret_name} under the target {theirs.target}"
     if ours.target != theirs.target:

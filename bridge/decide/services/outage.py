@@ -20,7 +20,9 @@ def should_retry_as_repair(version: SecretVersion, service: Service, context: Co
         return False
     history = context.swarm.history_of(service)
     # A rollback that Swarm has paused leaves tasks on the version; those say nothing against it.
-    if any(version.id not in task.secret_ids for task in history.steady_tasks(context.now)):
+    if any(
+        version.id not in task.secret_ids for task in history.tasks_that_have_stayed_up(context.now)
+    ):
         return False
     return any(history.failing_slots())
 
@@ -30,7 +32,7 @@ def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
         # `retry` has lifted its quarantine, and must not make the service wait for a window.
         return bool(version.failed and version.pending_request_for(service.id))
     tries = version.retry_record_for(service.id)
-    if tries is None or not version.has_a_try_left(service.id):
+    if tries is None or not version.will_be_retried_on(service.id):
         return False
     by_operator = service.update in ROLLED_BACK and service.previous is not None
     return service.matches_template_hash(tries.frame) and not by_operator

@@ -219,7 +219,7 @@ def progress_of(
         stale=sum(not task.should_stop for task in lingering),
         desired=desired,
         converged=_has_converged(service, wanted, desired - len(good), len(lingering)),
-        error=last_error(runs.without_normal_exits(current), wanted, service),
+        error=latest_task_error(runs.without_normal_exits(current), wanted, service),
         starts=TaskStarts([task for task in current if not task.lost]),
         runs=runs,
         reaches_no_node=0 < service.desired_tasks <= len(skipped),
@@ -245,7 +245,7 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
     return steady and not others and missing <= 0
 
 
-def last_error(
+def latest_task_error(
     tasks: Iterable[Task], wanted: frozenset[str], service: Service | None = None
 ) -> str:
     """Return the latest error of a task that has all ``wanted`` Docker secrets; else empty.
@@ -352,7 +352,7 @@ def advance_task_observations(
         idle=idle,
         died=before.died,
         stuck=stuck,
-        vanished=_vanished_tasks_by_slot(progress, before),
+        vanished=_count_tasks_replaced_between_reads(progress, before),
         up_since=_up_since_by_task(progress, before, now),
         crashed_at=before.crashed_at,
     )
@@ -449,7 +449,7 @@ def _are_all_tasks_up(service: Service, progress: RolloutProgress) -> bool:
     return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
-def _vanished_tasks_by_slot(
+def _count_tasks_replaced_between_reads(
     progress: RolloutProgress, before: TaskWatch
 ) -> dict[tuple[int, str], int]:
     """Count for each slot the tasks that Swarm has replaced and dropped from its list unnoticed.
@@ -543,6 +543,7 @@ def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) 
 
 
 # Former names, which are released.
+last_error = latest_task_error
 Starts = TaskStarts
 Progress = RolloutProgress
 on_trial = candidate_version_ids

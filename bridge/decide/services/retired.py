@@ -130,7 +130,7 @@ def is_retired(version: SecretVersion, target: SecretTarget) -> bool:
 def _retired_since(version: SecretVersion, target: SecretTarget) -> float | None:
     if withholding_cause(version, HandoutPurpose.DEPLOY, target.facts_of(version)) is None:
         return None
-    if version.declared_unused:
+    if version.declared_unused_at:
         return parse_seconds(version.retired or version.unused)
     # Until a newer version is good, services may just not have left this one yet (I9).
     good_times = [

@@ -44,19 +44,19 @@ def times_on_aliased_versions(context: Context) -> dict[tuple[str, str], TimeOnA
         service, version = swarm.service_by_id.get(service_id), swarm.version_by_id.get(version_id)
         if service and version and _is_version_still_being_tried(version, service):
             trial = before.get((service_id, version_id), TimeOnAliasedVersion(looked=context.now))
-            trials[service_id, version_id] = _with_elapsed_time_added(
+            trials[service_id, version_id] = _with_time_since_last_read_added(
                 trial, service, version, context
             )
     return trials
 
 
 def _is_version_still_being_tried(version: SecretVersion, service: Service) -> bool:
-    if version.failed_services or version.is_quarantined_for(service.id):
-        return version.has_a_try_left(service.id) and version.is_rolling_to(service.id)
+    if version.failed_service_ids or version.is_quarantined_for(service.id):
+        return version.will_be_retried_on(service.id) and version.is_rolling_to(service.id)
     return not version.is_rollout_complete
 
 
-def _with_elapsed_time_added(
+def _with_time_since_last_read_added(
     trial: TimeOnAliasedVersion, service: Service, version: SecretVersion, context: Context
 ) -> TimeOnAliasedVersion:
     now = context.now
@@ -177,7 +177,9 @@ def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) 
     A task is left out if it also had a quarantined version of another secret. Either version may
     have caused its exit, and a version is blamed only after it was tried alone.
     """
-    exited = swarm.history_of(service).exits_on(version.id, parse_seconds(version.failed))
+    exited = swarm.history_of(service).tasks_that_exited_on_version(
+        version.id, parse_seconds(version.failed)
+    )
     return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bridge.decide.services.worker_guess import is_timer_like
-from bridge.decide.services.workers import seems_a_worker
+from bridge.decide.services.workers import is_known_or_guessed_worker
 from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import kind_unknown_until
@@ -39,7 +39,7 @@ def runs_assumed_to_be_worker_runs(
             # A longer run counts as having stayed up.
             runs = [run for run in runs if run.seconds < RECENT_FAILURE_SECONDS]
         # One exit of a server is no loop: somebody may have stopped its container.
-        if len(runs) > 1 or (runs and seems_a_worker(service, swarm)):
+        if len(runs) > 1 or (runs and is_known_or_guessed_worker(service, swarm)):
             guessed += runs
     return guessed
 
@@ -53,7 +53,7 @@ def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if any(sum(run.seconds < RECENT_FAILURE_SECONDS for run in runs) > 1 for runs in runs_by_slot):
         return True
-    return any(runs_by_slot) and seems_a_worker(service, swarm)
+    return any(runs_by_slot) and is_known_or_guessed_worker(service, swarm)
 
 
 def must_wait_until_version_is_confirmed(version: SecretVersion, swarm: SwarmView) -> bool:

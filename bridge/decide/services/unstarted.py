@@ -114,7 +114,7 @@ def start_obstacle_of(
     starts = observed.progress.starts
     if observed.progress.converged or observed.watch.died or starts.has_any_exited:
         return None  # a process has started
-    if observed.watch.keeps_vanishing and not starts.tasks_with_start_error:
+    if observed.watch.has_unlisted_crash_loop and not starts.tasks_with_start_error:
         return None  # processes have started, and Swarm has forgotten them
     up = sum(task.running for task in observed.tasks if not task.lost)
     if observed.progress.reaches_no_node:
@@ -125,7 +125,7 @@ def start_obstacle_of(
     if service.update in PAUSED:
         if not starts.failed_to_start:
             return None  # the engine never stops an update for a task that no node takes
-    elif _may_yet_start(service, observed, blocked, failure):
+    elif _may_tasks_still_start(service, observed, blocked, failure):
         return None
 
     if not starts.tasks_with_start_error:
@@ -139,7 +139,7 @@ def start_obstacle_of(
     )
 
 
-def _may_yet_start(
+def _may_tasks_still_start(
     service: Service, observed: ServiceObservation, blocked: bool, failure: str
 ) -> bool:
     """Return whether Swarm still has time to retry failed starts, or to place pending tasks."""
@@ -176,12 +176,12 @@ def steps_for_blocked_rollout(
     error of Swarm's scheduler. In any other case the result is empty, and the standard advice
     applies.
     """
-    if any(version.is_blocked_by_short_run(service.id) for version in versions):
+    if any(version.was_rolled_back_for_short_worker_run(service.id) for version in versions):
         return STEPS_AFTER_SHORT_RUN
-    return steps_for_error(service, message)
+    return steps_for_scheduler_error(service, message)
 
 
-def steps_for_error(service: Service, error: str) -> Steps:
+def steps_for_scheduler_error(service: Service, error: str) -> Steps:
     """Return the advice for the error of Swarm's scheduler that ``error`` quotes; else empty."""
     for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
         if phrase in error:

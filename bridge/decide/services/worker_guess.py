@@ -73,7 +73,7 @@ def guess_usual_run_seconds(
         )
     if service.looks_like_server and usual < IMMEDIATE_EXIT_SECONDS:
         return 0.0  # a server that exits at once is in a crash loop, whatever its exit code
-    return 0.0 if _has_outlasted_earlier_runs(service, runs, recorded, up_for) else usual
+    return 0.0 if _does_task_far_outlast_earlier_runs(service, runs, recorded, up_for) else usual
 
 
 def _may_be_a_stopped_server(history: TaskHistory) -> bool:
@@ -133,7 +133,7 @@ def has_long_restart_delay(service: Service) -> bool:
     return service.restart_delay >= MIN_TIMER_RESTART_DELAY
 
 
-def _has_outlasted_earlier_runs(
+def _does_task_far_outlast_earlier_runs(
     service: Service, runs: Sequence[RunWithExitCode0], recorded: float, up_for: float
 ) -> bool:
     """Return whether a running task has been up far longer than the service's earlier runs.
@@ -156,7 +156,7 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
     The evidence is a task that stayed up clearly longer than those that keep exiting.
     """
     service = history.service
-    longest, repeated = _longest_and_repeated_run_seconds(history)
+    longest, repeated = _longest_and_second_longest_run_seconds(history)
     if not longest:
         return False
     uptime = stored_uptime(service, context.swarm)
@@ -172,7 +172,7 @@ def _is_a_failing_server(history: TaskHistory, context: Context, up_for: float) 
     return longest > clearly_longer and up_for > RECENT_FAILURE_SECONDS
 
 
-def _longest_and_repeated_run_seconds(history: TaskHistory) -> tuple[float, float]:
+def _longest_and_second_longest_run_seconds(history: TaskHistory) -> tuple[float, float]:
     """Return the seconds of a service's longest run, and of the second longest run within a slot.
 
     If a slot's runs took 900, 20 and 15 s, the result is ``(900, 20)``. With several slots, each

@@ -134,7 +134,7 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     )
 
 
-def seems_a_worker(service: Service, swarm: SwarmView) -> bool:
+def is_known_or_guessed_worker(service: Service, swarm: SwarmView) -> bool:
     """Return whether a service is known or guessed to be a worker, even before any rollout."""
     runs_by_slot = swarm.history_of(service).runs_by_slot()
     if _is_worker(service, swarm.latest_rollout_record(service), runs_by_slot):
@@ -200,7 +200,7 @@ def run_seconds_needed_for_proof(
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
     return _uptime_that_counts_as_proof(
-        service, _run_seconds_to_outlast(service, record, swarm), timeout
+        service, _longest_run_seconds_for_proof(service, record, swarm), timeout
     )
 
 
@@ -223,7 +223,9 @@ def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: floa
     return _OUTLAST_FACTOR * longest
 
 
-def _run_seconds_to_outlast(service: Service, record: RollRecord | None, swarm: SwarmView) -> float:
+def _longest_run_seconds_for_proof(
+    service: Service, record: RollRecord | None, swarm: SwarmView
+) -> float:
     if record and service.looks_like_server and service.configured_kind is None:
         return record.run  # a longer one may be a server's, which an outage has ended
     return longest_run_seconds(service, swarm)
@@ -244,7 +246,7 @@ def min_seconds_of_normal_run(usual: float) -> float:
     )
 
 
-def _is_long_enough(run: RunWithExitCode0, usual: float) -> bool:
+def _is_run_of_normal_length(run: RunWithExitCode0, usual: float) -> bool:
     return max(run.seconds, 0.0) >= min_seconds_of_normal_run(usual)
 
 
@@ -256,7 +258,7 @@ def _ids_of_tasks_that_exited_normally(
     The list ends at the slot's latest task that failed or exited too soon. ``usual`` is the normal
     length of a run, in seconds.
     """
-    long_enough = {run.task.id for run in runs if _is_long_enough(run, usual)}
+    long_enough = {run.task.id for run in runs if _is_run_of_normal_length(run, usual)}
     regular = []
     for task, outcome in zip(reversed(slot.tasks), reversed(slot.outcomes), strict=True):
         if task.id in long_enough:
@@ -272,7 +274,7 @@ def _does_worker_keep_exiting_early(
     early = False
     for runs in runs_by_slot:
         on_spec = _runs_on_current_spec(service, runs)
-        if any(_is_long_enough(run, usual) for run in on_spec):
+        if any(_is_run_of_normal_length(run, usual) for run in on_spec):
             return False
         early = early or len(on_spec) > 1
     return early
@@ -301,7 +303,7 @@ def _must_see_task_run_to_trust_its_exit(
         return False
     if service.configured_kind == ServiceKind.WORKER and not service.looks_like_server:
         return False
-    if record and not record.is_closed:
+    if record and not record.is_done_and_cannot_reopen:
         return True
     versions = filter(None, map(swarm.version_by_id.get, service.secret_ids))
     return not all(
@@ -332,11 +334,13 @@ def _task_counted_as_up_between_runs(
         return {}
     # The exit is dated by the engine's clock, which must not prolong the rest by being ahead.
     in_time = since - RESTART_TOLERANCE <= now < until
-    stand_in = _task_counted_as_up(exited, latest, regular) if in_time else None
+    stand_in = _exited_or_waiting_task_counted_as_up(exited, latest, regular) if in_time else None
     return {stand_in.id: until} if stand_in else {}
 
 
-def _task_counted_as_up(exited: Task, latest: Task, regular: Collection[str]) -> Task | None:
+def _exited_or_waiting_task_counted_as_up(
+    exited: Task, latest: Task, regular: Collection[str]
+) -> Task | None:
     if exited.secret_ids == latest.secret_ids:
         return exited if exited.id in regular else None
     # The run ended just as an update began. Swarm has created the successor with the new secrets,
@@ -372,7 +376,7 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
         runs = _runs_on_trusted_versions(history, swarm)
     usual = _measured_run_seconds(service, runs or (), recorded)
 
-    up_for = _longest_uptime(history, context.now)
+    up_for = _uptime_of_oldest_running_task(history, context.now)
     if service.configured_kind == ServiceKind.WORKER:
         return usual or float(round(min(up_for, UNFINISHED_RUN_CAP)))
     if service.presumed_kind:
@@ -398,7 +402,7 @@ def uptime_to_store(service: Service, context: Context) -> int | None:
         return None
     swarm = context.swarm
     history = swarm.history_of(service)
-    if not any(history.runs_by_slot()) or seems_a_worker(service, swarm):
+    if not any(history.runs_by_slot()) or is_known_or_guessed_worker(service, swarm):
         return None
     # A running task is left out: it shows its own uptime, and that grows without an event.
     uptime = ceil(max(finished_task_lifetimes(history)))
@@ -448,7 +452,7 @@ def _had_quarantined_or_rolling_version(task: Task, swarm: SwarmView) -> bool:
     return any(v.quarantined or v.is_rolling_to(task.service_id) for v in versions)
 
 
-def _longest_uptime(history: TaskHistory, now: float) -> float:
+def _uptime_of_oldest_running_task(history: TaskHistory, now: float) -> float:
     """Return for how many seconds the oldest running task of the present spec has been up."""
     secret_ids = history.service.secret_ids
     running = (task for task in history.tasks if task.running and secret_ids <= task.secret_ids)

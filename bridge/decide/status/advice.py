@@ -16,17 +16,17 @@ from bridge.model.advice.table import (
     failed_revocation_steps,
 )
 from bridge.model.cycle.conditions import Condition, UnrevokedCredential
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason
 
 _MAX_SERVICES_WITH_STEPS = 5
 """Most services whose individual steps are listed in the advice for one cause."""
 
 _STEPS_FOR_UNCHECKED = {
-    UncheckedCause.NO_PASSWORD: Step(
+    WhyCredentialIsUnchecked.NO_PASSWORD: Step(
         "request a credential that is checked, which restarts the services", Command("rotate")
     ),
-    UncheckedCause.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
+    WhyCredentialIsUnchecked.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
 }
 
 
@@ -57,10 +57,12 @@ def advice_steps_for(
     if condition.pause is not None:
         gates = (Reason.PAUSED, *gates)
     later = (gate for gate in dict.fromkeys(gates) if gate != cause)
-    return join_steps([steps, *(_helpful_advice_for_cause(condition, gate, "") for gate in later)])
+    return join_advice_steps(
+        [steps, *(_helpful_advice_for_cause(condition, gate, "") for gate in later)]
+    )
 
 
-def join_steps(parts: Iterable[Steps]) -> Steps:
+def join_advice_steps(parts: Iterable[Steps]) -> Steps:
     """Concatenate the advice for several problems, leaving out repeated lists of steps.
 
     The first step of each list gets the flag ``then``. Reports show such a step as a further thing
@@ -91,7 +93,9 @@ def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str)
         if case.reason == cause and (not service or case.service in ("", service))
     ]
     parts = own[:_MAX_SERVICES_WITH_STEPS] or [_standard_advice_for_cause(condition, cause)]
-    return join_steps(tuple(_without_useless_steps(part, condition, cause)) for part in parts)
+    return join_advice_steps(
+        tuple(_without_useless_steps(part, condition, cause)) for part in parts
+    )
 
 
 def _standard_advice_for_cause(condition: Condition, cause: Reason) -> Steps:
@@ -137,6 +141,6 @@ def _is_step_useless(step: Step, condition: Condition, cause: Reason) -> bool:
             return setting in condition.configured
         case Write():
             # The pipeline has written the next lease already.
-            return cause == Reason.LEASE_ENDING and condition.has_newer_version
+            return cause == Reason.LEASE_ENDING and condition.has_newer_version_in_vault
         case _:
             return False

@@ -12,7 +12,7 @@ from functools import cache
 from typing import TypeVar
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.reporting.unrepaired import steps_to_lift_hold
+from bridge.decide.rollout.reporting.unrepaired import steps_to_end_hold_at_once
 from bridge.decide.services.unstarted import steps_for_blocked_rollout
 from bridge.decide.status.status_row import StatusRow
 from bridge.decide.versions.approvals import approval_of_waiting_version
@@ -74,7 +74,7 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
     if target is None:
         return NO_ADVICE
     is_gated = any(
-        hold.reason.family == ReasonFamily.GATE for hold in row.holds_not_lifting_by_themselves()
+        hold.reason.family == ReasonFamily.GATE for hold in row.holds_except_routine_waits()
     )
     approvals = set(_futile_approve_commands(target, swarm)) if is_gated else set()
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
@@ -89,7 +89,7 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
     )
 
 
-def advice_attached_by_rules(
+def case_specific_advice(
     row: StatusRow, services: Iterable[ServiceCondition], context: Context
 ) -> tuple[OwnSteps, ...]:
     """Return the special advice that a secret's holds, notices and services carry.
@@ -100,7 +100,7 @@ def advice_attached_by_rules(
     cases = []
     if row.alarm and row.alarm.cause == Reason.UNMAPPED:
         cases.append(OwnSteps(Reason.UNMAPPED, "", row.alarm.steps))
-    lifting = dict(_steps_to_lift_holds(row)) if row.holds else {}
+    lifting = dict(_steps_to_lift_holds_on_unhealthy_services(row)) if row.holds else {}
     for hold in (*row.holds, *row.notices):
         steps = lifting.get((hold.reason, hold.service)) or hold.steps
         if steps:
@@ -116,7 +116,9 @@ def advice_attached_by_rules(
     return tuple(dict.fromkeys(cases))
 
 
-def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], Steps]]:
+def _steps_to_lift_holds_on_unhealthy_services(
+    row: StatusRow,
+) -> Iterator[tuple[tuple[Reason, str], Steps]]:
     """Yield advice on how to remove each hold that keeps an unhealthy service from being updated.
 
     Each item is ``((the hold's reason, service name), steps)``.
@@ -125,7 +127,7 @@ def _steps_to_lift_holds(row: StatusRow) -> Iterator[tuple[tuple[Reason, str], S
         if top_ranked(service.findings).reason != Reason.SERVICE_UNHEALTHY:
             continue  # after a verdict the service is rolled back, so its update can wait
         when = None if service.is_broken_until_updated else "the service needs the held version"
-        steps = tuple(replace(step, when=when) for step in steps_to_lift_hold(hold))
+        steps = tuple(replace(step, when=when) for step in steps_to_end_hold_at_once(hold))
         yield (hold.reason, hold.service), steps
 
 

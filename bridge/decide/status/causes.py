@@ -55,11 +55,11 @@ def _possible_root_causes(
     yield _why_revocation_fails(row, shown)
     if _unmanaged_alias_notice(row, shown):
         yield Reason.ALIAS_UNMANAGED
-    if _notices_of_stale_deploys_in_repair(row, shown):
+    if _notices_of_stale_deploys_being_repaired(row, shown):
         yield Reason.STALE_DEPLOY
     yield _why_credential_expires(row, findings)
     if shown.state == State.DEGRADED:
-        yield why_new_content_is_refused(row.name, row.holds_not_lifting_by_themselves())
+        yield why_new_content_is_refused(row.name, row.holds_except_routine_waits())
 
 
 def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
@@ -68,7 +68,7 @@ def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -
     These are stale deploys, credentials that no longer work, and a Docker secret that has the
     alias's name but is not managed by the bridge.
     """
-    parts = [notice.message for notice in _notices_of_stale_deploys_in_repair(row, shown)]
+    parts = [notice.message for notice in _notices_of_stale_deploys_being_repaired(row, shown)]
     if shown.rank == Rank.SERVICE_ROLLING or shown.reason == Reason.SERVICE_UNHEALTHY:
         parts += _dead_credential_messages(row)
     parts.append(message)
@@ -104,7 +104,7 @@ def _unmanaged_alias_notice(row: StatusRow, shown: StatusFinding) -> Hold | None
     return next(reversed(row.notices_for(Reason.ALIAS_UNMANAGED)), None)
 
 
-def _notices_of_stale_deploys_in_repair(row: StatusRow, shown: StatusFinding) -> list[Hold]:
+def _notices_of_stale_deploys_being_repaired(row: StatusRow, shown: StatusFinding) -> list[Hold]:
     """Return the secret's ``StaleDeploy`` notices, if its rollout is repairing a stale deploy."""
     if shown.state != State.ROLLING:
         return []
@@ -124,7 +124,7 @@ def _why_services_lack_working_value(
     if has_lost_credential(row.deadlines) or shown.reason == Reason.LEASE_ENDING:
         if inner not in (None, Reason.WINDOW_CLOSED):
             return inner
-        alarm = _first_expiry_alarm(row)
+        alarm = _first_hold_about_expiring_credential(row)
         if alarm and alarm.cause:
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
@@ -147,9 +147,9 @@ def _is_fixed_by_new_value(reason: Reason) -> bool:
     return reason.family == ReasonFamily.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
-def _first_expiry_alarm(row: StatusRow) -> Hold | None:
+def _first_hold_about_expiring_credential(row: StatusRow) -> Hold | None:
     return next(
-        (h for h in row.holds_not_lifting_by_themselves() if h.reason == Reason.LEASE_ENDING), None
+        (h for h in row.holds_except_routine_waits() if h.reason == Reason.LEASE_ENDING), None
     )
 
 
@@ -162,7 +162,7 @@ def _why_revocation_fails(row: StatusRow, shown: StatusFinding) -> Reason | None
     """
     if shown.reason != Reason.REVOCATION_FAILED and shown.reason not in NO_ALERT_REASONS:
         return None
-    for hold in row.holds_not_lifting_by_themselves():
+    for hold in row.holds_except_routine_waits():
         if hold.reason == Reason.REVOCATION_FAILED:
             return hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
     return None
@@ -185,7 +185,11 @@ def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | N
     if not row.deadlines or has_lost_credential(row.deadlines):
         return None
     obstacle = _hold_blocking_next_version(row, context)
-    if row.target is None or _first_expiry_alarm(row) or _hold_lasts_until_expiry(obstacle):
+    if (
+        row.target is None
+        or _first_hold_about_expiring_credential(row)
+        or _hold_lasts_until_expiry(obstacle)
+    ):
         return earliest_credential_expiry(row.deadlines, context)
     return None
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import leases_of_removed_entry
+from bridge.decide.credentials.expiry import lease_conditions_of_removed_entry
 from bridge.decide.status.advice_facts import (
     NO_ADVICE,
-    advice_attached_by_rules,
     advice_facts,
+    case_specific_advice,
     unrevoked_credentials,
 )
 from bridge.decide.status.causes import (
@@ -92,7 +92,9 @@ def build_condition(
         changed=last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
         overdue=row.is_overdue,
-        leases=row.leases if target else leases_of_removed_entry(row.leases, row.deadlines),
+        leases=row.leases
+        if target
+        else lease_conditions_of_removed_entry(row.leases, row.deadlines),
         has_lost_credential=row.has_service_with_lost_credential(),
         deadline=expiry_if_replacement_is_held(row, context),
         unrevoked=tuple(unrevoked_credentials(row.holds, swarm)),
@@ -100,7 +102,7 @@ def build_condition(
         held_by=advice.held_by,
         futile_commands=advice.futile_commands,
         configured=advice.existing_settings,
-        own_steps=advice_attached_by_rules(row, services, context),
+        own_steps=case_specific_advice(row, services, context),
     )
 
 
@@ -215,7 +217,7 @@ def _running_version_name(
     running: Identity | None, versions: Sequence[SecretVersion], context: Context
 ) -> VersionName | None:
     for version in reversed(versions):
-        if version.id in context.swarm.live_ids and version.identity == running:
+        if version.id in context.swarm.secret_ids_of_live_tasks and version.identity == running:
             return version.name
     return None
 

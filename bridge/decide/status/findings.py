@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
-from bridge.decide.credentials.expiry import alarm_finding
+from bridge.decide.credentials.expiry import finding_for_expiry_alarm
 from bridge.decide.status.refusals import (
     hold_for_refused_write,
     refused_write_blocking_next_version,
@@ -70,7 +70,9 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
     if row.alarm:
         is_only_outage = (refused or delivery).reason in VAULT_UNAVAILABLE
         of_secret.append(
-            alarm_finding(row.alarm, row.deadlines, context, is_only_outage=is_only_outage)
+            finding_for_expiry_alarm(
+                row.alarm, row.deadlines, context, is_only_outage=is_only_outage
+            )
         )
 
     later: dict[str, list[StatusFinding]] = {}
@@ -82,12 +84,12 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
         rank_for_service, rank_for_secret = _RANKS_OF_NON_BLOCKING_HOLDS[hold.reason]
         finding = hold.as_finding(rank_for_service)
         later.setdefault(hold.service, []).append(finding)
-        of_services.append(_service_finding_for_secret(finding, rank_for_secret))
+        of_services.append(_restate_as_finding_about_secret(finding, rank_for_secret))
     for notice in row.notices:
         if notice.reason == Reason.HAND_MADE_IN_USE:
             finding = notice.as_finding(Rank.KEEPS_HAND_MADE, State.SYNCED)
             later.setdefault(notice.service, []).append(finding)
-            of_services.append(_service_finding_for_secret(finding, Rank.HAND_MADE_WARNING))
+            of_services.append(_restate_as_finding_about_secret(finding, Rank.HAND_MADE_WARNING))
 
     of_secret += row.non_rollout_findings
     return SecretFindings(
@@ -136,16 +138,16 @@ def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
     for service in row.services:
         finding = top_ranked(service.findings)
         if finding.state == State.DEGRADED:
-            yield _service_finding_for_secret(finding, Rank.SERVICE_DEGRADED)
+            yield _restate_as_finding_about_secret(finding, Rank.SERVICE_DEGRADED)
         elif finding.state == State.HELD and hold and hold.waits:
-            yield _service_finding_for_secret(finding, Rank.SERVICE_HELD_MEANWHILE)
+            yield _restate_as_finding_about_secret(finding, Rank.SERVICE_HELD_MEANWHILE)
         elif finding.state == State.HELD:
-            yield _service_finding_for_secret(finding, Rank.SERVICE_HELD)
+            yield _restate_as_finding_about_secret(finding, Rank.SERVICE_HELD)
         elif finding.state == State.ROLLING:
-            yield _service_finding_for_secret(finding, Rank.SERVICE_ROLLING)
+            yield _restate_as_finding_about_secret(finding, Rank.SERVICE_ROLLING)
 
 
-def _service_finding_for_secret(finding: StatusFinding, rank: Rank) -> StatusFinding:
+def _restate_as_finding_about_secret(finding: StatusFinding, rank: Rank) -> StatusFinding:
     message = finding.message
     if message and not finding.is_named:
         message = f"{finding.service}: {message}"

@@ -17,7 +17,7 @@ from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
 from bridge.model.advice.table import USE_ALIAS_IN_STACK_FILE
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import match_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.cycle.conditions import HandMadeUse, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
@@ -165,7 +165,7 @@ def _advice_for_hand_made_secret(
     if entry is None:
         forget = Step("let the bridge forget the secret", Command("forget"), when="you rotate it")
         return Step(f"restore the entry {hand_made.secret}"), take_away, forget
-    match = match_name(entry, docker_secret.name)
+    match = match_hand_made_name(entry, docker_secret.name)
     present = service.references_to(version.id for version in versions)
     if match and any(reference.file == match.file for reference in present):
         # A service has one version of a secret at a time, so `adopt` would refuse this one.

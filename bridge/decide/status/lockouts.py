@@ -47,7 +47,7 @@ def invalid_credential_of_service(rollout: ServiceRollout, secret: str) -> Secre
         return None
     # Its tasks may have crashed, so that neither they nor the updated spec show the loss.
     change = next((c for c in rollout.status.changes if c.secret == secret), None)
-    if change is None or change.was_deferred:
+    if change is None or change.began_without_tasks:
         return None  # the former credential of a service at 0 is revoked without harm
     dead_ids = change.baseline_ids & _invalid_credential_ids(binding, rollout)
     return next(

@@ -16,7 +16,7 @@ from bridge.decide.context import Context
 from bridge.decide.versions.refused_adoptions import is_adoption_refused_by_guard
 from bridge.former_paths import retired_names
 from bridge.model.advice.step import Step
-from bridge.model.cycle.actions import Chain, TendGeneration, action_key, affected_names
+from bridge.model.cycle.actions import Chain, TendGeneration, affected_names, backoff_key_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
@@ -53,7 +53,7 @@ def refused_writes_to_store(
 
     # Keep a stored refusal while its action is tried again, as by a new leader without backoffs.
     stored = context.swarm.refusals
-    retried = _secrets_acted_on(chains)
+    retried = _secret_names_affected_by_actions(chains)
     to_store = {
         name: refusal
         for name, refusal in stored.items()
@@ -70,7 +70,7 @@ def refused_writes_to_store(
     return to_store
 
 
-def _secrets_acted_on(chains: Iterable[Chain]) -> set[str]:
+def _secret_names_affected_by_actions(chains: Iterable[Chain]) -> set[str]:
     names: set[str] = set()
     for chain in chains:
         for action in chain:
@@ -93,7 +93,7 @@ def _backoffs_not_reported_by_holds(
     for chain in chains:
         action = chain[-1]
         if isinstance(action, TendGeneration) and action.secret_id in version_ids:
-            backoffs.pop(action_key(action), None)
+            backoffs.pop(backoff_key_of(action), None)
     return backoffs
 
 

@@ -52,7 +52,7 @@ def service_condition(
         steps=shown.steps,
         outranked=tuple(map(with_plain_message, outranked_findings(service_row.findings, shown))),
         hidden_failure=_failure_not_shown_in_status(service_row, shown, status),
-        version_name=_version_name(service_row, service, versions) if service else None,
+        version_name=_name_of_version_in_spec(service_row, service, versions) if service else None,
     )
 
 
@@ -71,7 +71,7 @@ def _shown_task_counts(
     return _cached_task_count_pair(running, service.desired_tasks)
 
 
-def _version_name(
+def _name_of_version_in_spec(
     service_row: ServiceOfSecret, service: Service, versions: Sequence[SecretVersion]
 ) -> VersionName | None:
     for version in versions:

@@ -85,7 +85,7 @@ class StatusRow:
         """Whether the content in use is older than ``max_age``."""
         return self.age is not None and self.age.notice is not None
 
-    def holds_not_lifting_by_themselves(self) -> list[Hold]:
+    def holds_except_routine_waits(self) -> list[Hold]:
         """Return the secret's holds, except routine waits (``Hold.waits``).
 
         A routine wait is, for example, a service's wait for its turn. Most other holds need an
@@ -99,9 +99,7 @@ class StatusRow:
         Only holds that may last long count, such as a pause or a closed rollout window.
         """
         holds = [
-            hold
-            for hold in self.holds_not_lifting_by_themselves()
-            if may_delay_update_for_long(hold)
+            hold for hold in self.holds_except_routine_waits() if may_delay_update_for_long(hold)
         ]
         if not holds:
             return []

@@ -8,8 +8,8 @@ from dataclasses import replace
 from bridge.decide.context import STATE_LOST_MESSAGE, Context, backoffs_of
 from bridge.decide.credentials.deadlines import CredentialDeadline
 from bridge.decide.credentials.expiry import (
-    services_at_risk_in_outage,
-    with_expiry_in_outage_message,
+    services_at_risk_in_vault_outage,
+    with_expiry_added_to_outage_message,
 )
 from bridge.decide.credentials.generations import Generations, LeaseDecision, generations_by_name
 from bridge.decide.credentials.stage import GenerationStage
@@ -113,7 +113,7 @@ def assemble_plan(
         doubtful=_secrets_to_read_again(versions.targets, deadlines),
         refusals=refused_writes_to_store(names, wanted, context, decision.holds),
         verifications=services.verifications,
-        seen=with_expiry_in_outage_message(
+        seen=with_expiry_added_to_outage_message(
             vault_errors_to_publish(versions.unlimited, context), deadlines, context
         ),
         rollouts=services.rollouts,
@@ -149,7 +149,7 @@ def _status_rows(
     notices = group_by_key((notice.secret, notice) for notice in decision.notices)
     deadlines_by_name = group_by_key((deadline.secret, deadline) for deadline in deadlines)
     alarms = {hold.secret: hold for hold in decision.holds if hold.reason == Reason.LEASE_ENDING}
-    outages = dict(services_at_risk_in_outage(deadlines, alarms, context))
+    outages = dict(services_at_risk_in_vault_outage(deadlines, alarms, context))
     for name in (*target_by_name, *sorted(context.unconfigured_versions), *unmet):
         target = target_by_name.get(name)
         own_services = () if name in context.unconfigured_versions else without.get(name, ())
@@ -184,7 +184,7 @@ def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings)
     A pause is reported if the secret is ``Degraded`` or its version is set aside, because no
     corrected value would be rolled out. It is not reported again if another hold names it already.
     """
-    if findings.refusal and not row.holds_not_lifting_by_themselves():
+    if findings.refusal and not row.holds_except_routine_waits():
         yield findings.refusal
     # Whoever fixes the service, or writes a better version, must know that no rollout will follow.
     shown = findings.shown

@@ -12,7 +12,7 @@ from dataclasses import replace
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 
@@ -28,12 +28,14 @@ def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[Secr
             if (
                 is_valid
                 and version.identity.source == secret.source
-                and version.id in swarm.used_ids
+                and version.id in swarm.used_secret_ids
             ):
                 yield version
 
 
-def with_reasons_for_skipped_precheck(plan: Plan, causes: Mapping[str, UncheckedCause]) -> Plan:
+def with_reasons_for_skipped_precheck(
+    plan: Plan, causes: Mapping[str, WhyCredentialIsUnchecked]
+) -> Plan:
     """Return the plan, noting in its conditions which secrets get no test login (``precheck``).
 
     ``causes`` maps the name of each such secret to the reason why its credential is not checked.
@@ -56,4 +58,6 @@ def with_prechecks_skipped_by_leader(
     if holder and holder.leads(now):
         return with_reasons_for_skipped_precheck(plan, holder.unchecked)
     names = (version.secret for version in generations_to_precheck(desired, swarm))
-    return with_reasons_for_skipped_precheck(plan, dict.fromkeys(names, UncheckedCause.NO_BRIDGE))
+    return with_reasons_for_skipped_precheck(
+        plan, dict.fromkeys(names, WhyCredentialIsUnchecked.NO_BRIDGE)
+    )

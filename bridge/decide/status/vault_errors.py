@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import islice
 
 from bridge.decide.context import Context
-from bridge.decide.inputs.trees import tree_of
+from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RequestCommand
@@ -76,7 +76,7 @@ def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
     """
     swarm = context.swarm
     for name, versions in sorted(context.unconfigured_versions.items()):
-        tree = tree_of(name, versions[0].identity.source, context.desired.trees)
+        tree = tree_that_provides_secret(name, versions[0].identity.source, context.desired.trees)
         if tree is None or swarm.pending_request(RequestCommand.FORGET, name):
             continue
         if tree.mirror_all or swarm.aliases_of(context.instance, name):

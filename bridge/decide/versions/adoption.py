@@ -19,14 +19,14 @@ from bridge.decide.versions.stack_owned import stack_labels_to_drop
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_name
+from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_hand_made_name
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.history import is_from_adoption
+from bridge.model.stored.history import is_quarantine_from_adoption
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
-from bridge.model.stored.replaced import ReplacedVersion, write_replaced
+from bridge.model.stored.replaced import ReplacedVersion, write_replaced_versions
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
@@ -38,9 +38,9 @@ from bridge.model.versions.labels import (
     SAME_BUT_FOR_NEWLINE,
     SAME_BYTES,
     SHAPE,
-    labels_of,
+    identity_labels,
 )
-from bridge.model.versions.names import is_hand_made
+from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
 
 
@@ -59,7 +59,8 @@ def find_adoptable_by_name(
     matching = (
         secret
         for secret in swarm.secrets
-        if is_hand_made(name, secret.name) or any(fnmatchcase(secret.name, p) for p in patterns)
+        if is_named_like_hand_made_version(name, secret.name)
+        or any(fnmatchcase(secret.name, p) for p in patterns)
     )
     adoptable = (secret for secret in matching if swarm.may_be_adopted(secret.id, instance))
     return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
@@ -80,12 +81,12 @@ def adoptable_docker_secrets(
     """
     names = []
     for docker_secret in swarm.secrets:
-        match = match_name(secret, docker_secret.name)
+        match = match_hand_made_name(secret, docker_secret.name)
         if match is None or match.file:
             continue  # one of several files is no version by itself
         # Skip an unused Docker secret that the guard would not allow. It does no harm, and would
         # get the whole adoption refused.
-        if match.is_adoptable or docker_secret.id in swarm.used_ids:
+        if match.is_adoptable or docker_secret.id in swarm.used_secret_ids:
             names.append(docker_secret.name)
     named = find_adoptable_by_name(instance, secret.name, (*patterns, *names), swarm)
     return [each for each in named if not belongs_to_other_entry(secret, each.name, owners)]
@@ -207,9 +208,9 @@ def _adoption_label_writes(
     order = {version.id: version.order for version in target.mirrors}
     order |= {secret_id: (*identity.order, 0) for secret_id, identity in identities.items()}
     marks = _quarantine_labels_by_version(request, order, swarm)
-    if kept := _older_versions_still_used(request, order, swarm):
+    if kept := _older_adopted_versions_in_use(request, order, swarm):
         # The quarantines go with `resume`, but `wait` must still name these values.
-        marks[max(order, key=order.__getitem__)][REPLACES] = write_replaced(kept)
+        marks[max(order, key=order.__getitem__)][REPLACES] = write_replaced_versions(kept)
     same_as = {adopted.secret_id: adopted.same for adopted in request.adopts if adopted.same}
     for secret_id in sorted(order, key=order.__getitem__):
         docker_secret = swarm.secret_by_id[secret_id]
@@ -220,13 +221,15 @@ def _adoption_label_writes(
             why = "it differs from an adopted Docker secret only in a trailing newline"
         identity = identities.get(secret_id)
         if identity:
-            put |= labels_of(context.instance, secret.name, identity)
+            put |= identity_labels(context.instance, secret.name, identity)
             put |= {GOOD: request.at, ADOPTED: request.at}
             if not identity.is_hand_made:
                 put[SHAPE] = secret.content.shape
             if secret_id in same_as:
                 put[SAME_BYTES] = same_as[secret_id]
-            equal = _name_of_equal_content(secret, identity, same_as.get(secret_id, ""), swarm)
+            equal = _describe_what_has_same_value(
+                secret, identity, same_as.get(secret_id, ""), swarm
+            )
             why = f"it was made by hand, and equals {equal}"
         if put:
             yield Annotate(
@@ -240,7 +243,7 @@ def _adoption_label_writes(
             )
 
 
-def _older_versions_still_used(
+def _older_adopted_versions_in_use(
     request: OperatorRequest, order: Mapping[str, tuple[int, ...]], swarm: SwarmView
 ) -> list[ReplacedVersion]:
     """Return the adopted versions that services still use although a newer version exists."""
@@ -269,7 +272,7 @@ def _newline_variant_label(request: OperatorRequest, docker_secret: DockerSecret
     return ",".join(sorted(wanted)) if wanted != present else None
 
 
-def _name_of_equal_content(
+def _describe_what_has_same_value(
     secret: DesiredSecret, identity: Identity, same_id: str, swarm: SwarmView
 ) -> str:
     """Return text that says which Vault version or Docker secret equals an adopted Docker secret.
@@ -318,7 +321,7 @@ def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> St
     result is empty if the given quarantine does not come from an adoption.
     """
     newest = target.mirrors[0]
-    if newest.is_quarantined_for_all or not is_from_adoption(mark, target.mirrors):
+    if newest.is_quarantined_for_all or not is_quarantine_from_adoption(mark, target.mirrors):
         return ()
     return (
         Step(

@@ -84,14 +84,14 @@ def alias_state_of(
     )
     held = min(_versions_held_by(present, swarm), key=by_order, default=None)
     urgent = bool(missing) or (held is not None and _is_unsafe_to_deploy(held, target))
-    due = _wanted_version(target, held, partly_proved, context, urgent=urgent)
-    returned_to = _version_after_failed_rollback(target, swarm)
+    due = _version_aliases_should_hold(target, held, partly_proved, context, urgent=urgent)
+    returned_to = _version_to_restore_after_failed_rollback(target, swarm)
     if returned_to and _should_alias_undo_rollback(returned_to, due):
         # The next deploy would bring back the value on which a service has just failed.
         due = returned_to
         urgent = True
     aliases = AliasState(present=present, missing=missing, held=held, urgent=urgent, due=due)
-    return _with_needed_changes(aliases, due, target, context) if due else aliases
+    return _with_aliases_to_recreate_or_relabel(aliases, due, target, context) if due else aliases
 
 
 def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
@@ -109,7 +109,9 @@ def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion |
     return due.order < returned_to.order
 
 
-def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> SecretVersion | None:
+def _version_to_restore_after_failed_rollback(
+    target: SecretTarget, swarm: SwarmView
+) -> SecretVersion | None:
     """Return the version that services go back to after failing on an operator's rollback target.
 
     Say that an operator rolls back from v3 to v2, and a service fails on v2. The result is then v3.
@@ -133,7 +135,7 @@ def _version_after_failed_rollback(target: SecretTarget, swarm: SwarmView) -> Se
     return min(versions, key=by_order, default=None)
 
 
-def _with_needed_changes(
+def _with_aliases_to_recreate_or_relabel(
     aliases: AliasState, due: SecretVersion, target: SecretTarget, context: Context
 ) -> AliasState:
     """Return ``aliases`` with the changes filled in that make all of them hold ``due``."""
@@ -165,7 +167,7 @@ def _is_unsafe_to_deploy(version: SecretVersion, target: SecretTarget) -> bool:
     )
 
 
-def _wanted_version(
+def _version_aliases_should_hold(
     target: SecretTarget,
     held: SecretVersion | None,
     partly_proved: SecretVersion | None,
@@ -181,8 +183,8 @@ def _wanted_version(
         partly_proved: The newest version, if the aliases may get it before it is good.
         urgent: Whether an alias is missing, or holds a version that is unsafe to deploy.
     """
-    readable = _removed_ids_still_in_vault(target, context)
-    usable = _usable_versions(target, context.swarm, urgent=urgent, readable=readable)
+    readable = _removed_version_ids_still_in_vault(target, context)
+    usable = _versions_usable_for_aliases(target, context.swarm, urgent=urgent, readable=readable)
     proven = next((version for version in usable if version.is_rollout_complete), None)
     # After `docker stack rm`, the next deploy must not get an unproven version from the alias:
     # that would bypass approvals and waves.
@@ -231,7 +233,7 @@ def _version_for_urgent_switch(
     return next(iter(available or choices), None)
 
 
-def _removed_ids_still_in_vault(target: SecretTarget, context: Context) -> set[str]:
+def _removed_version_ids_still_in_vault(target: SecretTarget, context: Context) -> set[str]:
     """Return the ids of versions that were removed from the swarm, but can be read from Vault.
 
     An alias can still get their values. Vault's current version is included only if it is
@@ -242,7 +244,7 @@ def _removed_ids_still_in_vault(target: SecretTarget, context: Context) -> set[s
     return {version.id for version in former if not why_value_unavailable(version, target, context)}
 
 
-def _usable_versions(
+def _versions_usable_for_aliases(
     target: SecretTarget, swarm: SwarmView, *, urgent: bool, readable: Collection[str] = ()
 ) -> list[SecretVersion]:
     """Return the versions that an alias may be switched to, newest first."""
@@ -251,7 +253,7 @@ def _usable_versions(
         facts = replace(target.facts_of(version), is_read_from_vault=version.id in readable)
         if not is_usable(version, HandoutPurpose.ROLLOUT, facts):
             continue
-        if _is_ruled_out_by_quarantine(version, target, swarm) and not (
+        if _is_kept_from_aliases_by_quarantine(version, target, swarm) and not (
             urgent and version.is_rollout_complete
         ):
             continue
@@ -259,7 +261,7 @@ def _usable_versions(
     return usable
 
 
-def _is_ruled_out_by_quarantine(
+def _is_kept_from_aliases_by_quarantine(
     version: SecretVersion, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether the aliases must not get a version because it is quarantined for a service.
@@ -318,7 +320,8 @@ def why_value_unavailable(
     Docker never returns a secret's value, so the value must come from Vault or the leader's memory.
     """
     secret, name = target.secret, version.docker_name
-    created = version.as_created  # an alias can have a file whose own Docker secret was removed
+    # an alias can have a file whose own Docker secret was removed
+    created = version.as_stored_in_labels
     if any(file not in created.files for file, _ in secret.aliases):
         return f"{name} was made with other files than the configuration has now"
     if secret.source.is_issued_once:
@@ -368,7 +371,7 @@ def may_task_have_adopted_value(versions: Sequence[SecretVersion], swarm: SwarmV
     its service's spec, and it names a Docker secret that no longer exists.
     """
     for version in versions:
-        if version.id not in swarm.aliased_ids:
+        if version.id not in swarm.version_ids_held_by_aliases:
             continue
         for service in swarm.services_by_secret.get(version.id, ()):
             for task in swarm.tasks_by_service.get(service.id, ()):
@@ -399,7 +402,7 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
     if has_failed:
         return False  # the newest generation failed, so the retry budget decides on the next (I11)
     # Issue none while a newer generation is being tried: its value may yet fill the aliases.
-    return [aliases.due] == _usable_versions(target, swarm, urgent=False)[:1]
+    return [aliases.due] == _versions_usable_for_aliases(target, swarm, urgent=False)[:1]
 
 
 # Former names, which are released.

@@ -92,13 +92,13 @@ def can_drop_approval(
     if newest is None:
         return False
     if is_newer_than_mirrored(approval.version, approval.created, versions):
-        return _is_cancelled_by_rollback(approval, newest.secret, swarm)
+        return _is_approval_cancelled_by_rollback(approval, newest.secret, swarm)
     return not approval.covers(newest.identity) or _is_approval_unneeded(
         approval, newest, versions, swarm
     )
 
 
-def _is_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
+def _is_approval_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
     """Return whether a later rollback request cancels the approval of a secret's next generation.
 
     A rollback cancels the pending ``rotate`` that would have issued that generation. If the
@@ -133,10 +133,12 @@ def _is_approval_unneeded(
     if not version.is_rollout_complete:
         return False
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
-    return not (approval.outside_windows and _has_outdated_consumer(version, versions, swarm))
+    return not (
+        approval.outside_windows and _is_alias_or_service_on_other_version(version, versions, swarm)
+    )
 
 
-def _has_outdated_consumer(
+def _is_alias_or_service_on_other_version(
     version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
     """Return whether an alias or a service still has a version other than ``version``.

@@ -76,11 +76,12 @@ def choose_versions(
         frozen: Whether many secrets are missing in Vault at once.
     """
     unlimited = tuple(
-        _with_versions_to_compare(_with_configured_options(t, context), context) for t in targets
+        _with_versions_to_compare(_with_config_applied_to_create_action(t, context), context)
+        for t in targets
     )
     if context.swarm.unread:
         unlimited = tuple(with_unparsed_secret_hold(target, context.swarm) for target in unlimited)
-    chosen = tuple(_with_backoff(target, context) for target in unlimited)
+    chosen = tuple(_with_creation_delayed_after_failure(target, context) for target in unlimited)
     missing = hold_if_many_secrets_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
     held = {target.secret.name for target in chosen if target.hold and not target.create}
@@ -98,7 +99,7 @@ def choose_versions(
     return VersionDecision(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
 
 
-def _with_configured_options(target: SecretTarget, context: Context) -> SecretTarget:
+def _with_config_applied_to_create_action(target: SecretTarget, context: Context) -> SecretTarget:
     """Return ``target`` with the configuration applied to the action that creates its next version.
 
     - If the secret's configuration has an error, a hold replaces the action.
@@ -115,7 +116,7 @@ def _with_configured_options(target: SecretTarget, context: Context) -> SecretTa
     if secret.aliases and isinstance(create, MintGeneration):
         return replace(target, create=replace(create, aliased=True))
     if context.rollout.skips_unchanged and isinstance(create, CreateSecret):
-        needed = (v for v in target.mirrors if v.id in swarm.needed_ids and not v.leased)
+        needed = (v for v in target.mirrors if v.id in swarm.needed_secret_ids and not v.leased)
         keepable = [version for version in needed if version.shape == secret.content.shape]
         ids = tuple(version.id for version in keepable)
         return replace(
@@ -184,13 +185,13 @@ def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[Se
     Such a version has worked on some service. It is also still in use, or at least has not been
     declared unused or retired yet.
     """
-    left_ids = _unretired_version_ids(target)
+    left_ids = _version_ids_used_and_not_yet_retired(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
-    return tuple(v for v in proven if v.id in swarm.used_ids or v.id in left_ids)
+    return tuple(v for v in proven if v.id in swarm.used_secret_ids or v.id in left_ids)
 
 
-def _unretired_version_ids(target: SecretTarget) -> set[str]:
+def _version_ids_used_and_not_yet_retired(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that are not yet unused or retired."""
     last_good = next((version for version in target.mirrors if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
@@ -231,14 +232,14 @@ def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool
     # Another secret of the path may be held on the former version, as after a `put` that dropped
     # its field. The write that corrects this completes the rotation.
     for former in versions_with_other_bytes(newest, older):
-        awaits_mark = not (former.leased or former.declared_unused)
+        awaits_mark = not (former.leased or former.declared_unused_at)
         is_same_path = former.identity.source == newest.identity.source
         if awaits_mark and is_same_path and former.identity in context.swarm.identities_in_use:
             return True
     return False
 
 
-def _with_backoff(target: SecretTarget, context: Context) -> SecretTarget:
+def _with_creation_delayed_after_failure(target: SecretTarget, context: Context) -> SecretTarget:
     """Return ``target`` with a hold in place of its create action, if that has just failed."""
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
@@ -343,7 +344,7 @@ def unparsed_object_holds(swarm: SwarmView) -> list[Hold]:
 
     Such an object delays only the secrets and services that it may concern (I8). But it might use
     any version. So nothing is removed, revoked or declared unused until the object is readable or
-    gone: see ``SwarmView.used_ids``.
+    gone: see ``SwarmView.used_secret_ids``.
     """
     if not swarm.unread:
         return []

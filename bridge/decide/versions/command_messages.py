@@ -154,10 +154,10 @@ def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Itera
         )
     elif version.has_failed:
         yield f"A service has failed on {version.docker_name}, and it has not proved good since."
-    if version.declared_unused:
+    if version.declared_unused_at:
         yield (
             f"{version.docker_name} has been reported as no longer used since"
-            f" {version.declared_unused}: make sure that its value is still valid."
+            f" {version.declared_unused_at}: make sure that its value is still valid."
         )
     if version.deletion:
         yield (
@@ -260,7 +260,7 @@ def resume_effect(
     rolled_back = tuple(
         n for n, versions in by_secret.items() if is_rolled_back(versions, swarm.wishes.get(n))
     )
-    quarantined = _describe_versions_resume_allows(
+    quarantined = _describe_versions_unquarantined_by_resume(
         chain.from_iterable(by_secret[n] for n in rolled_back)
     )
     paused = pause_of(swarm.pauses, name) if name else swarm.pauses
@@ -286,7 +286,7 @@ def resume_effect(
     return ResumeEffect((f"{name} is neither paused nor rolled back.", *stays))
 
 
-def _describe_versions_resume_allows(versions: Iterable[SecretVersion]) -> str:
+def _describe_versions_unquarantined_by_resume(versions: Iterable[SecretVersion]) -> str:
     """Return the names of the versions whose quarantine ``resume`` would lift, as text."""
     return ", ".join(
         version.docker_name

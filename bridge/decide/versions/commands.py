@@ -122,7 +122,7 @@ def default_rollback_target(
         vault_is_ahead: Whether Vault has a newer version that is not mirrored yet. The rollback
             then leaves that version, and may choose the newest mirrored one.
     """
-    current, earlier = _current_and_earlier_versions(
+    current, earlier = _current_version_and_rollback_choices(
         versions, pending, vault_is_ahead=vault_is_ahead
     )
     # An adoption's quarantine for a forgotten service says nothing against a version.
@@ -133,7 +133,7 @@ def default_rollback_target(
         return replace(
             facts_of(version),
             is_directly_previous=last_good is None or version.order >= last_good.order,
-            is_quarantine_being_lifted=_is_quarantine_lifted_by(pending, version),
+            is_quarantine_being_lifted=_does_request_lift_quarantine(pending, version),
         )
 
     targets = rollback_targets(earlier, current, HandoutPurpose.COMMAND, facts)
@@ -155,11 +155,13 @@ def previous_unfailed_version(
     - It has not failed, and still exists in the swarm.
     - It has worked on some service. This is not required if no version has run at all.
     """
-    _, earlier = _current_and_earlier_versions(versions, pending, vault_is_ahead=vault_is_ahead)
+    _, earlier = _current_version_and_rollback_choices(
+        versions, pending, vault_is_ahead=vault_is_ahead
+    )
     return next(iter(earlier), None)
 
 
-def _current_and_earlier_versions(
+def _current_version_and_rollback_choices(
     versions: Sequence[SecretVersion], pending: OperatorRequest | None, *, vault_is_ahead: bool
 ) -> tuple[SecretVersion | None, list[SecretVersion]]:
     """Return the version that a rollback would leave, and the earlier ones that it could choose.
@@ -170,7 +172,9 @@ def _current_and_earlier_versions(
     # A version that is quarantined for all services is neither in use nor a rollback target,
     # unless the pending request is about to release it.
     unquarantined = [
-        v for v in versions if not v.is_quarantined_for_all or _is_quarantine_lifted_by(pending, v)
+        v
+        for v in versions
+        if not v.is_quarantined_for_all or _does_request_lift_quarantine(pending, v)
     ]
     current = None
     if unquarantined and not vault_is_ahead:
@@ -230,7 +234,7 @@ def hint_to_force_rollback(version: SecretVersion) -> str:
     return f"only if its value is still valid and safe, `{command}` returns to it"
 
 
-def _is_quarantine_lifted_by(pending: OperatorRequest | None, version: SecretVersion) -> bool:
+def _does_request_lift_quarantine(pending: OperatorRequest | None, version: SecretVersion) -> bool:
     requests = (pending, *pending.then) if pending else ()
     return any("" in quarantines_lifted_by(version, request.do) for request in requests)
 

@@ -41,7 +41,7 @@ def content_dates_by_version(
         ageless: The names of the files that nobody rotates, and whose age is therefore ignored. It
             is None for a secret that is not configured any more.
     """
-    if not any(map(_may_have_older_content, versions)):
+    if not any(map(_may_repeat_earlier_content, versions)):
         return {version.id: version.content_dates for version in versions}
     times = _content_dates_by_docker_id(versions, world)
     dates: dict[str, ContentDates] = {}
@@ -54,12 +54,12 @@ def content_dates_by_version(
         version_dates = ContentDates.of(files, ageless or ())
         if ageless is None and version.content_dates.oldest in files:
             version_dates = ContentDates(files, version.content_dates.oldest)
-        if _is_same_as_pruned_version(version, times) and version_dates.is_older_than(
+        if _is_undated_repeat_of_pruned_version(version, times) and version_dates.is_older_than(
             version.identity.created
         ):
             # The pruned version with the same bytes counts as good, as in the status in Vault.
             newest_good = newest_good or version_dates.created
-        unchanged = version.id in repeats or _has_no_newer_content(
+        unchanged = version.id in repeats or _only_repeats_old_content(
             version, version_dates, newest_good
         )
         dates[version.id] = replace(version_dates, unchanged=unchanged)
@@ -81,11 +81,11 @@ def _version_ids_with_hand_made_value(versions: Sequence[SecretVersion]) -> set[
     return {v.id for v in mirrored if any(has_same_value(v, other) for other in hand_made)}
 
 
-def _may_have_older_content(version: SecretVersion) -> bool:
+def _may_repeat_earlier_content(version: SecretVersion) -> bool:
     return bool(version.dated or version.same or version.unchanged or version.adopted)
 
 
-def _has_no_newer_content(
+def _only_repeats_old_content(
     version: SecretVersion, dates: ContentDates, newest_good: str | None
 ) -> bool:
     """Return whether a version is no rotation, because it only repeats old content.
@@ -114,13 +114,13 @@ def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World)
     times: dict[str, str] = {}
     for version in versions:
         for file, stored in version.files.items():
-            times[stored.id] = _own_content_date(version, file)
+            times[stored.id] = _content_date_ignoring_other_versions(version, file)
     equals: dict[str, list[str]] = {}
-    for one, other in _id_pairs_with_same_value(versions):
+    for one, other in _docker_id_pairs_with_same_value(versions):
         equals.setdefault(one, []).append(other)
         equals.setdefault(other, []).append(one)
     for version in versions:
-        if _is_same_as_pruned_version(version, times) and (
+        if _is_undated_repeat_of_pruned_version(version, times) and (
             before := _previous_version_created_time(version, world)
         ):
             times |= {stored.id: before for stored in version.files.values()}
@@ -136,7 +136,7 @@ def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World)
     return earliest
 
 
-def _own_content_date(version: SecretVersion, file: str) -> str:
+def _content_date_ignoring_other_versions(version: SecretVersion, file: str) -> str:
     time = version.content_dates.files.get(file, version.identity.created)
     if version.adopted:
         # Services often had the value long before somebody wrote it to Vault.
@@ -145,7 +145,9 @@ def _own_content_date(version: SecretVersion, file: str) -> str:
     return time
 
 
-def _id_pairs_with_same_value(versions: Sequence[SecretVersion]) -> Iterator[tuple[str, str]]:
+def _docker_id_pairs_with_same_value(
+    versions: Sequence[SecretVersion],
+) -> Iterator[tuple[str, str]]:
     """Yield the id pairs of Docker secrets whose labels say that they have the same value."""
     by_id = {version.id: version for version in versions}
     file_of = {stored.id: file for v in versions for file, stored in v.files.items()}
@@ -158,7 +160,7 @@ def _id_pairs_with_same_value(versions: Sequence[SecretVersion]) -> Iterator[tup
                 yield files[file_of[other]].id, other
 
 
-def _is_same_as_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
+def _is_undated_repeat_of_pruned_version(version: SecretVersion, existing: Collection[str]) -> bool:
     """Return whether a version has the bytes of a pruned version, and no label with content dates.
 
     Its content is then older than the version itself, but no label says by how much.
@@ -192,7 +194,7 @@ def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> 
     The evidence for auditors takes the dates from these labels.
     """
     for target in targets:
-        if target.unread or not any(map(_may_have_older_content, target.all_versions)):
+        if target.unread or not any(map(_may_repeat_earlier_content, target.all_versions)):
             continue
         dates = content_dates_by_version(
             target.all_versions, world, target.secret.never_rotated_files
@@ -233,15 +235,15 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
     good = [dates[version.id].created for version in served]
     earlier = EarlierContent(
         dates=dates,
-        in_vault=_versions_only_in_vault(target, create.identity, context),
-        recreated=_dates_kept_by_resync(copies, target, dates),
+        in_vault=_earlier_versions_to_read_from_vault(target, create.identity, context),
+        recreated=_content_dates_kept_when_mirrored_again(copies, target, dates),
         newest_good=max(good, key=parse_nanoseconds, default=None),
         ageless=ageless,
     )
     return replace(target, create=replace(create, earlier_content=earlier))
 
 
-def _versions_only_in_vault(
+def _earlier_versions_to_read_from_vault(
     target: SecretTarget, current: Identity, context: Context
 ) -> tuple[Identity, ...]:
     """Return the earlier versions that must be read from Vault to date a new value, oldest first.
@@ -264,7 +266,7 @@ def _versions_only_in_vault(
     return tuple(reversed(earlier[:MAX_EARLIER_READS]))
 
 
-def _dates_kept_by_resync(
+def _content_dates_kept_when_mirrored_again(
     copies: Sequence[SecretVersion], target: SecretTarget, dates: Mapping[str, ContentDates]
 ) -> ContentDates | None:
     """Return the content dates to carry over when a Vault version is mirrored a second time.

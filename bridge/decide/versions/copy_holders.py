@@ -95,12 +95,12 @@ class CopyHolders:
         """
         if self.in_specs:
             return {}
-        copied = [version for version in self.versions if self._has_irreplaceable_labels(version)]
+        copied = [version for version in self.versions if self._always_needs_label_copy(version)]
         if self.versions and self.versions[0].quarantined:
             copied += [v for v in self.versions if v.is_rollout_complete][:1]  # for the alias
         return {label: text for version in copied for label, text in self.copy_of(version).items()}
 
-    def _has_irreplaceable_labels(self, version: SecretVersion) -> bool:
+    def _always_needs_label_copy(self, version: SecretVersion) -> bool:
         """Return whether a version's labels must be copied no matter which services use it.
 
         That is so if the version is already removed, or its credential has yet to be renewed or
@@ -115,7 +115,7 @@ class CopyHolders:
         return version == self.versions[0] and bool(leased or version.quarantined)
 
     def _needs_label_copy(self, version: SecretVersion) -> bool:
-        if self._has_irreplaceable_labels(version):
+        if self._always_needs_label_copy(version):
             return True
         if any(part.id in self.holder_ids for part in version.parts.values()):
             return True  # a spec may name some of its files, and not the one with the labels
@@ -159,7 +159,7 @@ class CopyHolders:
         """
         for secret in sorted(self.existing, key=lambda secret: secret.id not in self.holder_ids):
             present = label_copies_among(secret.labels)
-            wanted = self._wanted_labels(secret, present)
+            wanted = self._copies_to_store_on(secret, present)
             if wanted != present:
                 yield Annotate(
                     secret=self.name,
@@ -171,7 +171,9 @@ class CopyHolders:
                     drop=frozenset(present.keys() - wanted.keys()),
                 )
 
-    def _wanted_labels(self, secret: DockerSecret, present: Mapping[str, str]) -> dict[str, str]:
+    def _copies_to_store_on(
+        self, secret: DockerSecret, present: Mapping[str, str]
+    ) -> dict[str, str]:
         if secret.id not in self.holder_ids:
             return {}
         wanted = {label: text for label, text in self.copies.items() if label != COPY + secret.id}

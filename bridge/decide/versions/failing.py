@@ -18,7 +18,7 @@ def is_crashing_after_rollout(
     service: Service, version: SecretVersion, swarm: SwarmView, now: float
 ) -> bool:
     """Return whether a service has been failing on a version since its rollout finished."""
-    done = version.rolled_at(service.id)
+    done = version.rollout_finished_at(service.id)
     return done is not None and _is_crashing_since(done, service, version, swarm, now)
 
 
@@ -42,7 +42,10 @@ def is_stalled_by_crashes(
         former: The secret's older versions. The result is False while one of them is in use, or is
             a rollback target.
     """
-    if any(other.id in swarm.used_ids or other.id in swarm.rollback_target_ids for other in former):
+    if any(
+        other.id in swarm.used_secret_ids or other.id in swarm.rollback_target_ids
+        for other in former
+    ):
         return False  # some services are still moving, or may be rolled back
     users = swarm.services_by_secret.get(version.id, ())
     return any(

@@ -52,7 +52,7 @@ def rollback_requested_after_write(
     return None
 
 
-def quarantine_labels(rollback: OperatorRequest) -> dict[str, str]:
+def quarantine_labels_for_rollback(rollback: OperatorRequest) -> dict[str, str]:
     """Return the labels that quarantine a version which is mirrored after an operator's rollback.
 
     The version was already in Vault when the operator rolled back, so it must not be rolled out.
@@ -78,12 +78,14 @@ def unmirrored_vault_versions(
     writes = []
     for number, metadata in sorted(document.versions.items(), reverse=True):
         write = Identity(newest.source, document.path_created, number, metadata.created)
-        if _is_later_write(write, newest) and not rollback_requested_after_write(write, versions):
+        if _was_written_to_vault_after(write, newest) and not rollback_requested_after_write(
+            write, versions
+        ):
             writes.append(write)
     return writes
 
 
-def _is_later_write(write: Identity, other: Identity) -> bool:
+def _was_written_to_vault_after(write: Identity, other: Identity) -> bool:
     # After a restore of Vault, a later write may have a lower number.
     return write.order > other.order or parse_nanoseconds(write.created) > parse_nanoseconds(
         other.created

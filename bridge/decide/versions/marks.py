@@ -33,7 +33,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion
-from bridge.model.versions.labels import ALLOWED, DELETION, RETIRED, UNUSED, labels_by_service
+from bridge.model.versions.labels import ALLOWED, DELETION, RETIRED, UNUSED, label_names_by_service
 
 # The names that releases have offered here.
 __all__ = [
@@ -70,15 +70,21 @@ def plan_unused_labels(
 
     newest, *older = target.mirrors
     needed = version_ids_with_needed_value(newest, older, swarm, now, has_hand_made=has_hand_made)
-    withdrawals = [_withdraw_unused(v) for v in older if v.unused and v.id in needed]
+    withdrawals = [_drop_unused_label_action(v) for v in older if v.unused and v.id in needed]
 
-    free = [version for version in _replaced_versions(target, swarm) if version.id not in needed]
+    free = [
+        version
+        for version in _replaced_versions_without_unused_label(target, swarm)
+        if version.id not in needed
+    ]
     if free and may_be_in_crash_loop(newest, swarm, now):
         return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
-    return withdrawals + [_declare_unused(version, now) for version in free]
+    return withdrawals + [_add_unused_label_action(version, now) for version in free]
 
 
-def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVersion]:
+def _replaced_versions_without_unused_label(
+    target: SecretTarget, swarm: SwarmView
+) -> list[SecretVersion]:
     """Return the older versions that the newest has fully replaced, unless labelled ``unused``.
 
     The caller puts that label on them, unless their value is still needed elsewhere.
@@ -87,7 +93,8 @@ def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVer
     if newest.quarantined:
         return []  # services return to an older version
     if any(
-        version.id in swarm.used_ids or version.id in swarm.rollback_target_ids for version in older
+        version.id in swarm.used_secret_ids or version.id in swarm.rollback_target_ids
+        for version in older
     ):
         return []  # a service still has an older version, or may be rolled back to one
     if may_task_have_adopted_value(target.all_versions, swarm):
@@ -105,14 +112,14 @@ def _replaced_versions(target: SecretTarget, swarm: SwarmView) -> list[SecretVer
     return [version for version in unmarked if version.identity in swarm.identities_declared_unused]
 
 
-def _declare_unused(version: SecretVersion, now: float) -> Annotate:
+def _add_unused_label_action(version: SecretVersion, now: float) -> Annotate:
     why = "no service or task uses it: you can revoke the values that the newest version replaced"
     return Annotate.for_version(
         version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)}
     )
 
 
-def _withdraw_unused(version: SecretVersion) -> Annotate:
+def _drop_unused_label_action(version: SecretVersion) -> Annotate:
     why = "its value is in use again, or may be"
     put = {RETIRED: version.unused}  # somebody may have revoked it meanwhile (I15)
     drop = frozenset({UNUSED})
@@ -197,13 +204,13 @@ def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
         if not removed_ids:
             continue
 
-        labels = labels_by_service(swarm.secret_by_id[version.id].labels)
+        labels = label_names_by_service(swarm.secret_by_id[version.id].labels)
         drop: set[str] = set()
         for service_id in removed_ids:
             drop.update(labels[service_id])
-        if not _is_superseded(version, swarm):
+        if not _is_retired_with_newer_good_version(version, swarm):
             # Removing the service that failed must not let the version go to the others.
-            drop -= {quarantine_label_name(service_id) for service_id in version.failed_services}
+            drop -= {quarantine_label_name(service_id) for service_id in version.failed_service_ids}
         if drop:
             why = "services that are gone are forgotten"
             write = Annotate.for_version(
@@ -213,11 +220,13 @@ def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
     return chains
 
 
-def _is_superseded(version: SecretVersion, swarm: SwarmView) -> bool:
+def _is_retired_with_newer_good_version(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a version is retired or declared unused, and a newer version is good."""
     versions = swarm.versions_of(version.instance, version.secret)
     replaced = any(other.is_rollout_complete and version.order < other.order for other in versions)
-    retired = version.leased.is_retiring_or_invalid if version.leased else version.declared_unused
+    retired = (
+        version.leased.is_retiring_or_invalid if version.leased else version.declared_unused_at
+    )
     return replaced and bool(retired)
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
-from bridge.decide.inputs.trees import tree_of
+from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.adoption import bridge_label_names, plan_adoption
 from bridge.decide.versions.commands import (
     destroyed_version_message,
@@ -76,7 +76,7 @@ def plan_operator_requests(targets: Iterable[SecretTarget], context: Context) ->
     """Return the actions for pending requests, and a hold for each refused one."""
     targets = tuple(targets)
     answered = {t.secret.name: chain for t in targets if (chain := _plan_request(t, context))}
-    refusals = (_refusal_hold(target, context.swarm) for target in targets)
+    refusals = (_hold_for_refused_request(target, context.swarm) for target in targets)
     decision = Decision(
         chains=tuple(answered.values()),
         holds=tuple(refusal for refusal in refusals if refusal),
@@ -90,7 +90,7 @@ def _plan_request(target: SecretTarget, context: Context) -> Chain:
     request = context.swarm.wishes.get(name)
     if request is None or request.refused:
         return ()
-    tree = tree_of(name, target.secret.source, context.desired.trees)
+    tree = tree_that_provides_secret(name, target.secret.source, context.desired.trees)
     if tree and request.do == RequestCommand.FORGET:
         return _drop_outdated_forget_request(name, request, tree, context)
     document = context.vault.result_for(target.secret.source)
@@ -114,9 +114,9 @@ def _complete_or_refuse_request(
     if answer is None:
         return ()
     if isinstance(answer, str):
-        return (_store_refusal(name, request, replace(request, refused=answer)),)
+        return (_store_refused_request_action(name, request, replace(request, refused=answer)),)
     if refused := request_refused_by_guard(target.secret, request, answer, context):
-        return (_store_refusal(name, request, refused),)
+        return (_store_refused_request_action(name, request, refused),)
     if request.do == RequestCommand.ROTATE and answer:
         return answer  # the request stays until the new generation exists
     return (*answer, _complete_request_action(name, request))
@@ -137,7 +137,9 @@ def _drop_outdated_forget_request(
     return (replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),)
 
 
-def _store_refusal(name: str, request: OperatorRequest, refused: OperatorRequest) -> NoteState:
+def _store_refused_request_action(
+    name: str, request: OperatorRequest, refused: OperatorRequest
+) -> NoteState:
     label = f"{REQUEST_PREFIX}{name}"
     put, drop = {label: refused.write()}, {label: request.stored_text}
     return NoteState(name, put, drop, Reason.WISH_REFUSED, refused.refused)
@@ -198,7 +200,7 @@ def _plan_forget(
     swarm = context.swarm
     if not swarm.pending_request(RequestCommand.FORGET, name):
         return ()
-    needed = swarm.needed_ids
+    needed = swarm.needed_secret_ids
     needed |= {
         v.id for v in versions if v.leased and v.leased.is_tracked and v.identity.source.revokes
     }
@@ -227,7 +229,7 @@ def _plan_forget(
     return (*label_removals, *removed)
 
 
-def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
+def _hold_for_refused_request(target: SecretTarget, swarm: SwarmView) -> Hold | None:
     """Return the hold that reports why an operator's request was refused; None if none was.
 
     The hold lasts until a new request for the secret replaces the refused one.
@@ -240,11 +242,11 @@ def _refusal_hold(target: SecretTarget, swarm: SwarmView) -> Hold | None:
         secret=name,
         reason=Reason.WISH_REFUSED,
         message=f"{request.do} was refused: {request.refused}",
-        steps=_steps_after_refusal(target, request),
+        steps=_advice_for_refused_request(target, request),
     )
 
 
-def _steps_after_refusal(target: SecretTarget, request: OperatorRequest) -> Steps:
+def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) -> Steps:
     """Return advice for an operator whose request was refused.
 
     The result is empty if the standard advice for a refused request applies.
@@ -285,12 +287,12 @@ def _plan_rollback(
         return f"version {request.to} is deleted in Vault"
     why = rollback_reason(request)
     notes = list(_allow_withheld_version(target, rollback_target, request))
-    notes += _record_rollback_on_target(rollback_target, request, target)
+    notes += _store_rollback_request_on_version(rollback_target, request, target)
     notes += [
         _quarantine_action(version, why, request, context.now)
         for version in target.mirrors
         if rollback_target.order < version.order
-        and not _is_already_quarantined(version, why, request)
+        and not _is_already_quarantined_by_operator(version, why, request)
     ]
     if rollback_target.asides:
         notes.append(
@@ -301,7 +303,7 @@ def _plan_rollback(
     return tuple(notes)
 
 
-def _record_rollback_on_target(
+def _store_rollback_request_on_version(
     version: SecretVersion, request: OperatorRequest, target: SecretTarget
 ) -> Iterator[Annotate]:
     """Yield the write that stores a rollback request in a label of the version to return to.
@@ -325,7 +327,7 @@ def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annota
         for version in target.mirrors
         if version.rollback
     )
-    return undone + _lift_quarantines(target, "an operator asked for it", request)
+    return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
 
 
 def _allow_withheld_version(
@@ -455,7 +457,9 @@ def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -
     return Annotate.for_version(version, reason=Reason.RETIRING, why=why, put=put)
 
 
-def _is_already_quarantined(version: SecretVersion, why: str, request: OperatorRequest) -> bool:
+def _is_already_quarantined_by_operator(
+    version: SecretVersion, why: str, request: OperatorRequest
+) -> bool:
     """Return whether an operator has already quarantined a version for all services.
 
     The result is False if the request gives a new reason, so that the label is written again.
@@ -479,12 +483,12 @@ def _quarantine_action(
         put={
             quarantine_label_name(): mark.write(),
             OPERATOR_REQUEST: request.write(),
-            **_label_remembering_failure(version, {""}, request),
+            **_label_recording_past_failure(version, {""}, request),
         },
     )
 
 
-def _label_remembering_failure(
+def _label_recording_past_failure(
     version: SecretVersion, service_ids: Collection[str], request: OperatorRequest
 ) -> dict[str, str]:
     """Return the label that records that a version once failed, if a request would erase that fact.
@@ -497,7 +501,7 @@ def _label_remembering_failure(
     return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
 
 
-def _lift_quarantines(
+def _lift_quarantine_actions(
     target: SecretTarget, why: str, request: OperatorRequest
 ) -> tuple[Annotate, ...]:
     liftable = ((version, quarantines_lifted_by(version, request.do)) for version in target.mirrors)
@@ -556,14 +560,15 @@ def _plan_retry(
     released = (
         replace(
             note,
-            drop=note.drop | _failed_rollout_labels(swarm.version_by_id[note.secret_id], swarm),
+            drop=note.drop
+            | _label_names_of_failed_rollouts(swarm.version_by_id[note.secret_id], swarm),
         )
-        for note in _lift_quarantines(target, why, request)
+        for note in _lift_quarantine_actions(target, why, request)
     )
     return (*released, *at_once, *moved, *resumed)
 
 
-def _failed_rollout_labels(version: SecretVersion, swarm: SwarmView) -> set[str]:
+def _label_names_of_failed_rollouts(version: SecretVersion, swarm: SwarmView) -> set[str]:
     """Return the label names of a version's rollout records for services that were rolled back.
 
     Only services that failed on the version count. ``retry`` drops their records together with the
@@ -602,7 +607,7 @@ def _lift_quarantine_action(
         why=f"no longer set aside: {why}",
         put={
             OPERATOR_REQUEST: request.write(),
-            **_label_remembering_failure(version, service_ids, request),
+            **_label_recording_past_failure(version, service_ids, request),
         },
         drop=frozenset(quarantine_label_name(service_id) for service_id in service_ids) | records,
     )

@@ -55,14 +55,14 @@ def max_age_deadline_of(target: SecretTarget, world: World, now: float) -> MaxAg
     if overdue_at > now:
         return MaxAgeDeadline(overdue_at, None)
     created = timestamp(parse_seconds(content.created))
-    subject = _describe_content(used, content)
+    subject = _describe_overdue_content(used, content)
     message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
-    steps = _steps_for_overdue_secret(target, used, dates, now - limit)
+    steps = _advice_for_overdue_secret(target, used, dates, now - limit)
     notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
     return MaxAgeDeadline(overdue_at, notice)
 
 
-def _describe_content(version: SecretVersion, content: ContentDates) -> str:
+def _describe_overdue_content(version: SecretVersion, content: ContentDates) -> str:
     name = str(version.name)
     if not content.is_older_than(version.identity.created):
         return name
@@ -71,7 +71,7 @@ def _describe_content(version: SecretVersion, content: ContentDates) -> str:
     return f"the content of {name}"
 
 
-def _steps_for_overdue_secret(
+def _advice_for_overdue_secret(
     target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
 ) -> Steps:
     """Return advice for an operator whose secret has a value older than ``max_age``.
@@ -118,7 +118,7 @@ def _version_with_oldest_content(
     This need not be the version with the lowest number: `vault kv rollback` writes old content as a
     new version.
     """
-    live = (version for version in versions if version.id in world.swarm.live_ids)
+    live = (version for version in versions if version.id in world.swarm.secret_ids_of_live_tasks)
     return min(live, key=lambda v: (parse_nanoseconds(dates[v.id].created), v.order), default=None)
 
 
@@ -138,13 +138,17 @@ def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> I
 
 
 def _has_running_task(versions: Iterable[SecretVersion], world: World) -> bool:
-    return any(version.id in world.swarm.running_ids for version in versions)
+    return any(version.id in world.swarm.secret_ids_of_running_tasks for version in versions)
 
 
 def _oldest_version_in_live_tasks(
     versions: Iterable[SecretVersion], world: World
 ) -> Identity | None:
-    live = (version.identity for version in versions if version.id in world.swarm.live_ids)
+    live = (
+        version.identity
+        for version in versions
+        if version.id in world.swarm.secret_ids_of_live_tasks
+    )
     return min(live, default=None)
 
 

@@ -63,8 +63,8 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     """Return which of a secret's versions to remove now, and when further ones become removable.
 
     1. A version stays while a spec, a previous spec, an open rollout or an unfinished task needs it
-       (I1): see ``SwarmView.needed_ids``. An adopted version whose value is not in Vault stays too,
-       since nobody could recreate it.
+       (I1): see ``SwarmView.needed_secret_ids``. An adopted version whose value is not in Vault
+       stays too, since nobody could recreate it.
     2. Rollback targets stay: see ``protected_rollback_target_ids`` and
        ``_newest_good_version_ids``.
     3. A version that was destroyed in Vault is removed early, since no copy of its value may
@@ -164,11 +164,11 @@ def _file_removals_of_destroyed_versions(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
     for version in target.mirrors:
-        if version.id in destroyed and version.id in swarm.needed_ids:
-            yield from _file_removals(version, target.mirrors[0], swarm)
+        if version.id in destroyed and version.id in swarm.needed_secret_ids:
+            yield from _removals_of_unneeded_files(version, target.mirrors[0], swarm)
 
 
-def _file_removals(
+def _removals_of_unneeded_files(
     version: SecretVersion, newest: SecretVersion, swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
     """Yield removals for the unneeded files of a version that was destroyed in Vault.
@@ -178,13 +178,13 @@ def _file_removals(
     """
     if not version.file or not version.unused:
         return
-    if version.id in swarm.used_ids or version.id in swarm.rollback_target_ids:
+    if version.id in swarm.used_secret_ids or version.id in swarm.rollback_target_ids:
         return
-    removable = [file for file in version.parts.values() if swarm.may_remove(file.id)]
+    removable = [file for file in version.parts.values() if swarm.may_remove_file(file.id)]
     left = {file.id for file in version.parts.values() if file not in removable}
     # The first file has the labels that withhold the version. So it is removed only once every
     # remaining file has the same bytes as in the newest version.
-    if left <= newest.unchanged and swarm.may_remove(version.id):
+    if left <= newest.unchanged and swarm.may_remove_file(version.id):
         removable.append(version.files[version.file])
     for file in removable:
         yield RemoveSecret(
@@ -224,12 +224,12 @@ def _unneeded_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> l
     it (I1). It is also left out if it is hand-made and not in Vault, or its lease may still be
     valid.
     """
-    needed = swarm.needed_ids
+    needed = swarm.needed_secret_ids
     versions = (v for v in versions if v.removed or not v.identity.is_hand_made)
-    return [v for v in versions if v.id not in needed and not _has_live_lease(v)]
+    return [v for v in versions if v.id not in needed and not _may_have_valid_lease(v)]
 
 
-def _has_live_lease(version: SecretVersion) -> bool:
+def _may_have_valid_lease(version: SecretVersion) -> bool:
     """Return whether a version has a lease or certificate that may still be valid.
 
     Only the version's labels record the lease id or serial number. The bridge needs that to check

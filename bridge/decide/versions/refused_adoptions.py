@@ -17,8 +17,8 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.hand_made_names import match_name
-from bridge.model.cycle.actions import Annotate, action_key
+from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.cycle.actions import Annotate, backoff_key_of
 from bridge.model.cycle.memory import Backoff
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -43,7 +43,7 @@ def request_refused_by_guard(
     if request.do != RequestCommand.ADOPT:
         return None
     for note in notes:
-        backoff = context.memory.backoffs.get(action_key(note))
+        backoff = context.memory.backoffs.get(backoff_key_of(note))
         if backoff is None or backoff.until <= parse_seconds(request.at):
             continue  # the failure of an earlier request says nothing about this one
         rule = _refusing_guard_rule(backoff)
@@ -73,7 +73,7 @@ def _refusing_guard_rule(backoff: Backoff) -> str | None:
 
 
 def _advice_for_guard_refusal(secret: DesiredSecret, docker_name: str) -> str:
-    match = match_name(secret, docker_name)
+    match = match_hand_made_name(secret, docker_name)
     if match and match.is_adoptable:
         return "the guard has another configuration than the bridge"
     return (

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.allowed import secret_of
+from bridge.model.swarm.allowed import secret_name_in_labels
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import SwarmView
 
@@ -29,7 +29,7 @@ def detach_from_stacks(instance: str, swarm: SwarmView) -> Iterator[Annotate]:
     for docker_secret in swarm.secrets:
         if STACK_LABEL not in docker_secret.labels:
             continue
-        if name := secret_of(docker_secret.labels, instance):
+        if name := secret_name_in_labels(docker_secret.labels, instance):
             stack = docker_secret.labels[STACK_LABEL]
             yield Annotate(
                 secret=name,

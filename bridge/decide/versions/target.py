@@ -20,7 +20,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.versions.damaged import is_damage_approved, reference_versions_for_damage_check
-from bridge.decide.versions.late_writes import quarantine_labels, rollback_requested_after_write
+from bridge.decide.versions.late_writes import (
+    quarantine_labels_for_rollback,
+    rollback_requested_after_write,
+)
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import (
     HandoutPurpose,
@@ -55,7 +58,7 @@ from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import VaultView, advice_for_vault_error, unusable_version_number
 from bridge.model.versions.documents import Deletion, Unreadable
-from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, labels_of
+from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 
@@ -274,7 +277,7 @@ class SecretTarget:
         if not self.mirrors:
             return None
         newest = self.mirrors[0]
-        if newest.id in self.ended or not newest.has_a_try_left(service_id):
+        if newest.id in self.ended or not newest.will_be_retried_on(service_id):
             return None
         return newest
 
@@ -314,7 +317,7 @@ def find_target(
     )
     if current is None:
         return target  # the newest mirrored version stays the target (I9)
-    return _target_for_current_version(target, current, instance, world.swarm, memory)
+    return _with_action_to_mirror_current_version(target, current, instance, world.swarm, memory)
 
 
 def _current_version_in_vault(
@@ -328,7 +331,11 @@ def _current_version_in_vault(
     """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
-        return unusable_version_number(document), None, _unreadable_hold(secret, document, vault)
+        return (
+            unusable_version_number(document),
+            None,
+            _hold_for_unreadable_source(secret, document, vault),
+        )
     number, current = secret.source.current(document, now)
     if current is None or isinstance(current, Identity):
         return number, current, None
@@ -336,7 +343,9 @@ def _current_version_in_vault(
     return number, None, _make_hold(secret, reason, message)
 
 
-def _unreadable_hold(secret: DesiredSecret, document: Unreadable, vault: VaultView) -> Hold:
+def _hold_for_unreadable_source(
+    secret: DesiredSecret, document: Unreadable, vault: VaultView
+) -> Hold:
     waits = document.reason == Reason.LOOKING_AGAIN
     hold = _make_hold(secret, document.reason, document.message, waits=waits)
     hold = replace(hold, steps=advice_for_vault_error(document))
@@ -386,7 +395,7 @@ def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> 
     return version.deletion if answer is None else answer
 
 
-def _target_for_current_version(
+def _with_action_to_mirror_current_version(
     target: SecretTarget, current: Identity, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
     """Return ``target`` with the action that mirrors Vault's current version, if that is needed.
@@ -409,7 +418,7 @@ def _target_for_current_version(
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
     if copies and needs_recreating(copies[0], secret, swarm):
-        return _with_removed_version_recreated(target, copies[0], instance, swarm, memory)
+        return _with_action_to_recreate_removed_version(target, copies[0], instance, swarm, memory)
     if copies and not _is_resync_due(secret, copies, swarm):
         return target  # the usual case: the current version is mirrored
     if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
@@ -440,12 +449,14 @@ def _with_create_action(
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
     if isinstance(creation, CreateSecret):
         if copies:
-            creation = _as_resync_action(
+            creation = _adapt_create_action_for_resync(
                 creation, remade, _version_to_compare_for_resync(target, copies, swarm), swarm
             )
         pending = swarm.wishes.get(target.secret.name)
         if rollback := rollback_requested_after_write(current, target.mirrors, pending):
-            creation = replace(creation, labels={**creation.labels, **quarantine_labels(rollback)})
+            creation = replace(
+                creation, labels={**creation.labels, **quarantine_labels_for_rollback(rollback)}
+            )
         return replace(target, create=creation)
     if copies:
         return replace(target, not_remade=creation)  # the existing copy stays the target
@@ -464,7 +475,7 @@ def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: Swarm
         return False
     if version.is_gone:
         return True
-    removed = version.as_created.files.keys() - version.available_files.keys()
+    removed = version.as_stored_in_labels.files.keys() - version.available_files.keys()
     return bool(removed) and not removed.isdisjoint(_files_services_need(version, secret, swarm))
 
 
@@ -492,7 +503,7 @@ def _files_services_need(
             yield from wanted - {ref.file for ref in listed.references_to([version.id])}
 
 
-def _with_removed_version_recreated(
+def _with_action_to_recreate_removed_version(
     target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
 ) -> SecretTarget:
     """Return ``target`` with the action that mirrors Vault's current version again after a removal.
@@ -598,28 +609,28 @@ def _create_action_or_hold(
     for docker_name in candidate_docker_names(secret.first_file_base_name, current, remade):
         holder = secret_occupying_name(secret, docker_name, instance, swarm)
         if holder is None:
-            action = _create_action(target, current, docker_name, instance)
+            action = _create_secret_action(target, current, docker_name, instance)
             earlier = reference_versions_for_damage_check(
                 secret.name, current, target.all_versions, swarm
             )
             return replace(action, predecessors=earlier)
         if (secret.content.files or secret.content.lease) and not swarm.is_managed(holder.id):
             continue  # a secret with files or a lease cannot adopt it, so try the next name
-        if not _is_own_version_or_file(holder, instance, swarm):
+        if not _is_version_or_file_of_instance(holder, instance, swarm):
             break
         # This bridge has the name for another path, an earlier life of the path, or another secret
         # that adopted it. The next name has a suffix (I12).
     return _name_taken_hold(secret, current, holder, instance, swarm)
 
 
-def _is_own_version_or_file(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
+def _is_version_or_file_of_instance(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
     """Return whether a Docker secret is a version, or a version's file, of this instance."""
     if holder.labels.get(INSTANCE) != instance:
         return False
     return holder.id in swarm.version_by_id or is_extra_file_of_version(holder.labels)
 
 
-def _create_action(
+def _create_secret_action(
     target: SecretTarget, current: Identity, docker_name: str, instance: str
 ) -> CreateSecret:
     secret = target.secret
@@ -628,7 +639,7 @@ def _create_action(
         identity=current,
         content=secret.content,
         docker_name=docker_name,
-        labels={**labels_of(instance, secret.name, current), SHAPE: secret.content.shape},
+        labels={**identity_labels(instance, secret.name, current), SHAPE: secret.content.shape},
         reason=Reason.NEW_VERSION,
         why=f"version {current.version} of {secret.source} is new",
         former=None,
@@ -637,7 +648,7 @@ def _create_action(
     )
 
 
-def _as_resync_action(
+def _adapt_create_action_for_resync(
     action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
 ) -> CreateSecret:
     """Return a create action, adapted to mirror a Vault version again for an operator's ``resync``.

@@ -42,14 +42,16 @@ def version_ids_with_needed_value(
     if is_unconfirmed or has_recent_failures(newest, swarm, now):
         return {version.id for version in older}  # the newest may yet turn out to be bad
     same = version_ids_with_same_value(newest, older)
-    needed = {v.id for v in older if v.id in same or _is_in_use(v, newest, swarm)}
+    needed = {v.id for v in older if v.id in same or _is_version_value_in_use(v, newest, swarm)}
     if newest.quarantined:
         # Services are about to roll back. Revoking the previous value would lock them out.
         needed.update([version.id for version in older if not version.quarantined][:1])
     return needed
 
 
-def _is_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
+def _is_version_value_in_use(
+    version: SecretVersion, newest: SecretVersion, swarm: SwarmView
+) -> bool:
     # This includes tasks on a node that is down, rollback targets, and other secrets of the path.
     if version.identity in swarm.identities_in_use:
         return True
@@ -174,8 +176,8 @@ def services_with_untried_files(
         undecided: Ids of the services whose tasks do not count as proof yet.
     """
     takes = _files_of_jobs_and_unplaced_services(version, swarm)
-    tried = _files_proved_earlier(version, swarm)
-    for service, files in _services_with_files(version, swarm):
+    tried = _files_unchanged_since_working_version(version, swarm)
+    for service, files in _services_and_files_they_use(version, swarm):
         takes[service.name] = files
         if service.id not in undecided and has_service_run_version(service, version, swarm):
             tried |= takes[service.name]
@@ -204,7 +206,7 @@ def _files_of_jobs_and_unplaced_services(
     return takes
 
 
-def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
+def _files_unchanged_since_working_version(version: SecretVersion, swarm: SwarmView) -> set[str]:
     """Return the names of a version's files that need no proof, since they have worked before.
 
     Such a file has the same content date, and so the same value, in a version that is known to
@@ -224,7 +226,7 @@ def _files_proved_earlier(version: SecretVersion, swarm: SwarmView) -> set[str]:
     return {file for file, date in version.dated.files.items() if (file, date) in proved}
 
 
-def _services_with_files(
+def _services_and_files_they_use(
     version: SecretVersion, swarm: SwarmView
 ) -> Iterator[tuple[Service, set[str]]]:
     """Yield each service that has a version, with the names of the version's files that it uses.
@@ -254,7 +256,7 @@ def has_service_run_version(service: Service, version: SecretVersion, swarm: Swa
         tasks = swarm.tasks_by_service.get(service.id, ())
         ran = (task for task in tasks if task.running or task.exited_with_0)
         return any(version.id in task.secret_ids for task in ran)
-    if version.is_untried_by(service.id):
+    if version.is_unproved_for_lack_of_tasks(service.id):
         return False
     return version.finished_rollout_to(service.id) or service.desired_tasks > 0
 

@@ -84,11 +84,11 @@ def _is_known_to_work(version: SecretVersion, facts: VersionFacts) -> bool:
     return version.counts_as_working or facts.service_had_it
 
 
-def _all_services_have_it(_: SecretVersion, facts: VersionFacts) -> bool:
+def _all_services_have_version(_: SecretVersion, facts: VersionFacts) -> bool:
     return facts.all_services_have_it
 
 
-def _is_directly_previous(_: SecretVersion, facts: VersionFacts) -> bool:
+def _has_no_good_version_in_between(_: SecretVersion, facts: VersionFacts) -> bool:
     return facts.is_directly_previous
 
 
@@ -99,10 +99,10 @@ WITHHOLDING_EXCEPTIONS: Mapping[
     (WithholdingCause.DELETED, HandoutPurpose.ROLLBACK): _is_former_version_of_service,
     (WithholdingCause.DELETED, HandoutPurpose.DEPLOY): _always_true,
     # A deploy with it changes nothing, and one without it would change all services (I9).
-    (WithholdingCause.DELETED, HandoutPurpose.RENDER): _all_services_have_it,
-    (WithholdingCause.DESTROYED, HandoutPurpose.RENDER): _all_services_have_it,
+    (WithholdingCause.DELETED, HandoutPurpose.RENDER): _all_services_have_version,
+    (WithholdingCause.DESTROYED, HandoutPurpose.RENDER): _all_services_have_version,
     # Each finished rotation declares its former version unused. The command warns of that.
-    (WithholdingCause.DECLARED_UNUSED, HandoutPurpose.COMMAND): _is_directly_previous,
+    (WithholdingCause.DECLARED_UNUSED, HandoutPurpose.COMMAND): _has_no_good_version_in_between,
     # No deploy can name it any more, and its removal has not retired the value.
     (WithholdingCause.REMOVED, HandoutPurpose.DEPLOY): _always_true,
     (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.ROLLBACK): _is_known_to_work,
@@ -158,7 +158,7 @@ def _withholding_causes(
         yield WithholdingCause.DESTROYED
     if deletion == Deletion.DELETED:
         yield WithholdingCause.DELETED
-    if version.declared_unused:
+    if version.declared_unused_at:
         yield WithholdingCause.DECLARED_UNUSED
     if facts.is_credential_invalid or (version.leased and version.leased.is_retiring_or_invalid):
         yield WithholdingCause.ENDED
@@ -166,6 +166,6 @@ def _withholding_causes(
         yield WithholdingCause.REMOVED
     if not version.quarantined:
         return
-    if any(failed_id != facts.service_id for failed_id in version.failed_services):
+    if any(failed_id != facts.service_id for failed_id in version.failed_service_ids):
         yield WithholdingCause.FAILED_ELSEWHERE
     yield WithholdingCause.QUARANTINED

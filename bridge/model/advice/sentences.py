@@ -14,7 +14,7 @@ def format_steps(steps: Iterable[Step], name: str = "NAME", service: str = "") -
     Args:
         name, service: The names of the secret and the affected service, to put into commands.
     """
-    return steps_as_paragraph(steps, lambda step: operator_sentence(step, name, service))
+    return steps_as_paragraph(steps, lambda step: step_sentence_with_command(step, name, service))
 
 
 def steps_as_paragraph(steps: Iterable[Step], sentence_of: Callable[[Step], str]) -> str:
@@ -31,7 +31,7 @@ def sentences_with_then_or(steps: Iterable[Step], sentence_of: Callable[[Step], 
     return sentences
 
 
-def operator_sentence(step: Step, name: str, service: str) -> str:
+def step_sentence_with_command(step: Step, name: str, service: str) -> str:
     """Return one step as a sentence, with the shell command or configuration key that it needs."""
     match step.action:
         case Command() as command:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from bridge.model.advice.traits import SourceTrait, traits_of
+from bridge.model.advice.traits import SourceTrait, traits_of_source_type
 from bridge.model.reasons import Owner, Reason
 
 SERVICE = "SERVICE"
@@ -128,12 +128,12 @@ class Step:
         if self.kinds:
             return (kind or "kv") in self.kinds  # a tree's row has no type, and trees are in KV
         if self.needs:
-            return self.needs in traits_of(kind)
+            return self.needs in traits_of_source_type(kind)
         match self.action:
             case Write() | Undelete() | Command(name="resync" | "adopt"):
-                return SourceTrait.WRITTEN in traits_of(kind)
+                return SourceTrait.WRITTEN in traits_of_source_type(kind)
             case Command(name="rotate"):
-                return SourceTrait.ISSUED in traits_of(kind)
+                return SourceTrait.ISSUED in traits_of_source_type(kind)
             case _:
                 return True
 

@@ -24,7 +24,7 @@ class SourceTrait(Enum):
     CERTIFICATE = "certificates"
 
 
-def traits_of(kind: str) -> set[SourceTrait]:
+def traits_of_source_type(kind: str) -> set[SourceTrait]:
     """Return the traits of a source type such as ``kv``; an empty set if the type is unknown."""
     if not kind:
         # a row without a secret, such as a tree's path

@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase
 
 from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
-from bridge.model.versions.names import name_of_file
+from bridge.model.versions.names import docker_base_name_of_file
 from bridge.model.versions.source import Prefix, Source
 
 
@@ -37,7 +37,7 @@ class Grant:
         )
 
 
-def is_granted(grants: Iterable[Grant], service: str, secret: str) -> bool:
+def may_request_secret_by_label(grants: Iterable[Grant], service: str, secret: str) -> bool:
     """Return whether any grant lets the service request the secret."""
     return any(grant.covers(service, secret) for grant in grants)
 
@@ -46,7 +46,7 @@ Waves = tuple[tuple[str, ...], ...]
 """Patterns of service names for each wave. The canaries, if any, are the first wave."""
 
 
-def wave_of(service: str, waves: Waves) -> int:
+def wave_index_of(service: str, waves: Waves) -> int:
     """Return the zero-based index of the first wave that matches a service.
 
     A service that matches no wave comes after the last one.
@@ -302,7 +302,7 @@ class DesiredSecret:
 
         A secret without ``files`` has one entry, with the key "".
         """
-        return {file: name_of_file(self.name, file) for file in self.content.by_file}
+        return {file: docker_base_name_of_file(self.name, file) for file in self.content.by_file}
 
     @property
     def former_names(self) -> dict[str, str]:
@@ -615,3 +615,8 @@ class Desired:
         ):
             text = text.replace(default, "")
         return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+
+# Former names, which are released.
+is_granted = may_request_secret_by_label
+wave_of = wave_index_of

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.versions.names import is_hand_made
+from bridge.model.versions.names import is_named_like_hand_made_version
 
 _WILDCARDS = frozenset("*?[")
 
@@ -40,19 +40,21 @@ class NameMatch:
     is_replaceable: bool
 
 
-def match_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
+def match_hand_made_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
     """Return how a Docker secret's name matches a configured secret; None if it does not."""
     for file, name in secret.names.items():
-        if is_hand_made(name, docker_name):
+        if is_named_like_hand_made_version(name, docker_name):
             return NameMatch(file=file, is_adoptable=True, is_replaceable=True)
 
     former = secret.former_names
     listed = [file for name, file in former.items() if fnmatchcase(docker_name, name)]
-    versioned = [file for name, file in former.items() if is_hand_made(name, docker_name)]
+    versioned = [
+        file for name, file in former.items() if is_named_like_hand_made_version(name, docker_name)
+    ]
     if listed or versioned:
         file = (versioned or listed)[0]
         return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
-    if is_hand_made(secret.name, docker_name):
+    if is_named_like_hand_made_version(secret.name, docker_name):
         # The entry has ``files``, and this Docker secret may hold several of them together.
         return NameMatch(file="", is_adoptable=False, is_replaceable=False)
     return None
@@ -65,7 +67,7 @@ def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:
     return [name for name in secret.former_names if not _WILDCARDS.isdisjoint(name)]
 
 
-def entry_names_by_hand_made_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
+def secret_names_by_hand_made_name(secrets: Iterable[DesiredSecret]) -> dict[str, str]:
     """Map each name that a hand-made Docker secret may have to the configured secret's name.
 
     For example, ``old`` maps to ``db`` if ``db`` has ``adopt_names: [old]``. The result is the

@@ -25,7 +25,7 @@ CUSTODY, PIPELINE = "custody", "pipeline"
 _RESERVED_SUFFIX = re.compile(rf"(?:^|-)(?:{CUSTODY}|{PIPELINE})(?:-bridge)*$")
 
 
-def name_in_vault(instance: str) -> str:
+def vault_policy_and_role_name(instance: str) -> str:
     """Return the name of an instance's policy and roles, in lower case as Vault stores policies."""
     if instance == "default":
         return DEFAULT_NAME_IN_VAULT
@@ -296,3 +296,7 @@ class Settings:
     http: HttpSettings | None = None
     audit: AuditSettings | None = None
     notify: tuple[Receiver, ...] = ()
+
+
+# Former names, which are released.
+name_in_vault = vault_policy_and_role_name

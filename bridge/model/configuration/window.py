@@ -45,7 +45,7 @@ class Window:
         Raises:
             ValueError: The text is invalid, or the time zone is unknown.
         """
-        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_comma_or_hyphen, allow.strip()))
+        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_normalised_separator, allow.strip()))
         if match is None:
             raise ValueError("days and times are needed, as in `Mon-Fri 22:00-04:00`")
         opens, closes = (
@@ -177,7 +177,7 @@ def longest_seconds_without_window(windows: Iterable[Window], now: float) -> flo
     return longest
 
 
-def _comma_or_hyphen(match: re.Match[str]) -> str:
+def _normalised_separator(match: re.Match[str]) -> str:
     return "," if match[1] == "," else "-"
 
 

@@ -43,7 +43,7 @@ def size_of(value: object) -> int:
         if isinstance(item, str | bytes):
             size += len(item)
         elif isinstance(item, int):
-            size += _checked_bits(item.bit_length()) // 3
+            size += _checked_bit_length(item.bit_length()) // 3
         elif isinstance(item, range):
             size += len(item) * STEP_COST
         elif isinstance(item, list | tuple | set | MappingView):
@@ -63,7 +63,7 @@ def checked_size(size: int) -> int:
     return size
 
 
-def _checked_bits(count: int) -> int:
+def _checked_bit_length(count: int) -> int:
     if count > MAX_BITS:
         raise OverBudget(f"a number has more than {MAX_BITS:,} bits")
     return count
@@ -85,7 +85,7 @@ def _sum_of_numbers_in(text: str) -> int:
     return sum(map(int, re.findall(r"\d+", text)))
 
 
-def _product_cost(left: object, right: object) -> int:
+def _multiplication_cost(left: object, right: object) -> int:
     if isinstance(left, int) == isinstance(right, int):
         return 0
     count, repeated = (left, right) if isinstance(left, int) else (right, left)
@@ -94,7 +94,7 @@ def _product_cost(left: object, right: object) -> int:
 
 def _power_cost(base: object, exponent: object) -> int:
     if isinstance(base, int) and isinstance(exponent, int):
-        return _checked_bits((base.bit_length() - 1) * exponent)
+        return _checked_bit_length((base.bit_length() - 1) * exponent)
     return 0
 
 
@@ -213,7 +213,7 @@ def _translate_cost(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
 
 
 OPERATION_COSTS: dict[str, Cost] = {
-    "*": _product_cost,
+    "*": _multiplication_cost,
     "**": _power_cost,
     **dict.fromkeys(("%", "divisibleby", "even", "odd"), _modulo_cost),
     **dict.fromkeys(("groupby", "list", "max", "min", "sort", "unique"), per_item_cost),
@@ -227,7 +227,9 @@ OPERATION_COSTS: dict[str, Cost] = {
     "indent": _indent_cost,
     "join": _join_cost,
     "replace": _replace_cost,
-    "round": lambda _number, precision=0, *_, **__: _checked_bits(_length_implied_by(precision)),
+    "round": lambda _number, precision=0, *_, **__: _checked_bit_length(
+        _length_implied_by(precision)
+    ),
     "sum": _sum_cost,
     "tojson": _json_cost,
     "trim": _search_cost,

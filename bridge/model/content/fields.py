@@ -14,7 +14,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
 
 
-def text_of(fields: Mapping[str, Any], name: str) -> str:
+def string_field_value(fields: Mapping[str, Any], name: str) -> str:
     """Return the value of a string field.
 
     Raises:
@@ -36,7 +36,7 @@ def text_of(fields: Mapping[str, Any], name: str) -> str:
     return value
 
 
-def all_as_text(fields: Mapping[str, Any]) -> dict[str, str]:
+def fields_as_strings(fields: Mapping[str, Any]) -> dict[str, str]:
     """Return the fields as strings: null becomes empty, and other non-strings become JSON."""
     return {name: _as_text(value) for name, value in fields.items()}
 
@@ -82,3 +82,8 @@ def from_base64(data: bytes, alphabet: Decode) -> bytes | None:
         # Without padding, only non-zero trailing bits reveal that the text was truncated.
         return decoded if encoded.rstrip(b"=") == standard else None
     return decoded if len(encoded) == len(data) else None
+
+
+# Former names, which are released.
+text_of = string_field_value
+all_as_text = fields_as_strings

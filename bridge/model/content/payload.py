@@ -9,7 +9,7 @@ from typing import Any, NoReturn, assert_never
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
-from bridge.model.content.fields import all_as_text, from_base64, text_of
+from bridge.model.content.fields import fields_as_strings, from_base64, string_field_value
 from bridge.model.reasons import Reason
 
 MAX_BYTES = 511_999
@@ -61,7 +61,9 @@ def render_files(
             if issued and file in issued:
                 values[file] = issued[file]
             else:
-                values[file] = render(all_as_text(fields) if as_text else fields, file_content)
+                values[file] = render(
+                    fields_as_strings(fields) if as_text else fields, file_content
+                )
         except ContentRefused as error:
             if not file:
                 raise
@@ -76,9 +78,9 @@ def fields_used(content: Content) -> frozenset[str] | None:
         if file_content.field is not None:
             used.add(file_content.field)
         elif file_content.template is not None:
-            from bridge.model.content.template import fields_in  # noqa: PLC0415 - slow import
+            from bridge.model.content.template import fields_read_by_template  # noqa: PLC0415 - slow import
 
-            named = fields_in(file_content.template)
+            named = fields_read_by_template(file_content.template)
             if named is None:
                 return None
             used |= named
@@ -111,7 +113,7 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             text = json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
             data = _encode_utf8(text)
         case Format.DOTENV:
-            data = _encode_utf8(dotenv({name: text_of(fields, name) for name in fields}))
+            data = _encode_utf8(dotenv({name: string_field_value(fields, name) for name in fields}))
         case Format.TEMPLATE:
             # Importing jinja2 takes longer than most commands run.
             from bridge.model.content.template import render_template  # noqa: PLC0415
@@ -138,7 +140,7 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
 
 def _render_raw(fields: Mapping[str, Any], content: Content) -> bytes:
     name = content.field or ""
-    data = _encode_utf8(text_of(fields, name))
+    data = _encode_utf8(string_field_value(fields, name))
     if content.decode is None:
         return data
     decoded = from_base64(data, content.decode)

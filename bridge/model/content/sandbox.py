@@ -195,7 +195,7 @@ def _wrap_in_filter(function: Callable[..., Any], node: nodes.Node, *args: int) 
     return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
 
 
-def _charge_each_iteration(node: nodes.For | nodes.Macro | nodes.CallBlock) -> None:
+def _insert_charges_into_loop_or_macro(node: nodes.For | nodes.Macro | nodes.CallBlock) -> None:
     count = sum(1 for _ in node.find_all(nodes.Node))
     node.body.insert(0, nodes.ExprStmt(_wrap_in_filter(_steps, nodes.Const(None), count)))
     if isinstance(node, nodes.For):
@@ -208,7 +208,7 @@ def _insert_budget_charges(node: nodes.Node) -> None:
         node.dyn_args = _wrap_in_filter(_iterated, node.dyn_args)
     match node:
         case nodes.For() | nodes.Macro() | nodes.CallBlock():
-            _charge_each_iteration(node)
+            _insert_charges_into_loop_or_macro(node)
         case nodes.Output() | nodes.Concat():
             node.nodes = [_wrap_in_filter(_paid, child) for child in node.nodes]
         case nodes.List() | nodes.Tuple(ctx="load"):

@@ -88,7 +88,7 @@ def _b64decode(value: object) -> str:
 
 
 @cache
-def _environment() -> Sandbox:
+def _jinja_environment() -> Sandbox:
     environment = Sandbox(
         {"urlencode": _urlencode, "b64encode": _b64encode, "b64decode": _b64decode},
         undefined=jinja2.StrictUndefined,
@@ -151,7 +151,7 @@ def _compile_within_limits(template: str) -> tuple[_UndefinedNames, jinja2.Templ
     """Compile a template. Raises ``OverBudget`` or ``jinja2.TemplateError``."""
     if len(template) > MAX_LENGTH:
         raise OverBudget(f"it has more than {MAX_LENGTH:,} characters")
-    environment, depth = _environment(), 0
+    environment, depth = _jinja_environment(), 0
     tokens = (token for token in environment.lex(template) if token[1] != "whitespace")
     for count, (_, kind, text) in enumerate(tokens, 1):
         if kind == "operator":
@@ -170,12 +170,12 @@ def _compile_within_limits(template: str) -> tuple[_UndefinedNames, jinja2.Templ
 
 
 @lru_cache(maxsize=1024)
-def fields_in(template: str) -> frozenset[str] | None:
+def fields_read_by_template(template: str) -> frozenset[str] | None:
     """Return the names of the fields that a valid template reads.
 
     Return None if it may read any field, as when it loops over ``fields``.
     """
-    tree = _environment().parse(template)
+    tree = _jinja_environment().parse(template)
     uses = sum(map(_is_fields_variable, tree.find_all(jinja2.nodes.Name)))
     return (
         _UndefinedNames.read(tree).wanted
@@ -201,7 +201,7 @@ def template_error(template: str) -> str:
         return advice_for_vault_agent_template(template) or message
     except jinja2.TemplateError as error:
         return str(error)
-    tree = _environment().parse(template)
+    tree = _jinja_environment().parse(template)
     if any(tree.find_all(_INCLUDE_NODES)):
         return "it cannot take in other files"
     for name, line in names.called.items():
@@ -213,7 +213,7 @@ def template_error(template: str) -> str:
             )
     if any(name.name == "self" for name in tree.find_all(jinja2.nodes.Name)):
         return f"`self` is jinja2's own; a field of this name is {field_expression('self')}"
-    return misparsed_name_error(_environment(), template, names.wanted | names.called.keys())
+    return misparsed_name_error(_jinja_environment(), template, names.wanted | names.called.keys())
 
 
 _FIELD_NAME_HINT = (
@@ -252,7 +252,7 @@ def render_template(template: str, fields: Mapping[str, Any]) -> str:
     except Exception as error:  # noqa: BLE001 - a template can raise anything
         kind = type(error).__name__
         message = f"the template cannot be filled in with this version ({kind})"
-    message = _inaccessible_field_message(template, fields) or message
+    message = _misread_field_name_message(template, fields) or message
     raise ContentRefused(Reason.TEMPLATE_FAILED, message) from None
 
 
@@ -260,7 +260,7 @@ def _missing_fields_message(
     names: _UndefinedNames, template: str, fields: Mapping[str, Any]
 ) -> str:
     """Return an error that lists the fields which the template names and the version lacks."""
-    hidden = _inaccessible_field_message(template, fields)
+    hidden = _misread_field_name_message(template, fields)
     if hidden:
         return hidden
     missing = sorted(names.wanted - fields.keys())
@@ -276,8 +276,8 @@ def _missing_fields_message(
     )
 
 
-def _inaccessible_field_message(template: str, fields: Mapping[str, Any]) -> str:
-    name = field_that_jinja_misreads(_environment(), template, fields.keys())
+def _misread_field_name_message(template: str, fields: Mapping[str, Any]) -> str:
+    name = field_that_jinja_misreads(_jinja_environment(), template, fields.keys())
     return (
         name
         and f"`{name}` in the template is not the field {name!r}: write {field_expression(name)}"
@@ -285,5 +285,6 @@ def _inaccessible_field_message(template: str, fields: Mapping[str, Any]) -> str
 
 
 # Former names, which are released.
+fields_in = fields_read_by_template
 mistake_in = template_error
 fill = render_template

@@ -28,9 +28,9 @@ from bridge.model.versions.labels import (
     REVOCATION_REQUESTED,
     ROLL,
     UNCONFIRMED,
-    labels_by_service,
+    label_names_by_service,
     origin_of,
-    read_by_name,
+    read_labels_with_prefix,
 )
 from bridge.model.versions.source import Identity, Source
 
@@ -303,7 +303,7 @@ class Annotate:
     @property
     def service_id(self) -> str:
         """The id of the service that the labels concern; empty unless there is exactly one."""
-        ids = list(labels_by_service({**self.put, **dict.fromkeys(self.drop, "")}))
+        ids = list(label_names_by_service({**self.put, **dict.fromkeys(self.drop, "")}))
         return ids[0] if len(ids) == 1 else ""
 
     @property
@@ -329,7 +329,7 @@ class Annotate:
     @property
     def completed_rollout_seconds(self) -> list[float]:
         """The duration in seconds of each rollout that these labels mark as finished."""
-        records = read_by_name(self.put, ROLL, RollRecord.read).values()
+        records = read_labels_with_prefix(self.put, ROLL, RollRecord.read).values()
         done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
         return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]
 
@@ -534,7 +534,7 @@ def backoff_key_for_issuing(secret: str) -> str:
     return f"mint {secret}"
 
 
-def action_key(action: Action) -> str:
+def backoff_key_of(action: Action) -> str:
     """Return the key under which an action's failures and retry delay are remembered.
 
     The same action in a later cycle has the same key.
@@ -587,6 +587,7 @@ def affected_names(action: Action) -> tuple[tuple[str, ...], str]:
 
 
 # Former names, which are released.
+action_key = backoff_key_of
 Tend = CredentialStep
 creates_secret = is_backoff_key_of_create_secret
 rolled_service = service_id_in_backoff_key

@@ -9,7 +9,7 @@ from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.source import InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
@@ -317,7 +317,7 @@ class Condition:
     rotation: str = ""
     changed: float | None = None
     kind: str = ""
-    unchecked: UncheckedCause | None = None
+    unchecked: WhyCredentialIsUnchecked | None = None
     cause: Reason | None = None
     has_lost_credential: bool = False
     deadline: float | None = None
@@ -350,7 +350,7 @@ class Condition:
         return tuple(service.name for service in self.services if service.failure)
 
     @property
-    def has_newer_version(self) -> bool:
+    def has_newer_version_in_vault(self) -> bool:
         """Whether Vault's current version is newer than the oldest version that a task has."""
         running, newest = self.running_version, self.vault_version
         return running is not None and newest is not None and newest > running

@@ -15,7 +15,7 @@ from typing import Any
 from bridge.errors import PARSE_ERRORS
 from bridge.model.advice.stored import read_steps, write_steps
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import (
@@ -102,7 +102,7 @@ class LeaderLeaseHolder:
     seen: VaultErrors = field(default_factory=dict)
     watch_period: float = 0.0
     ended: bool = False
-    unchecked: Mapping[str, UncheckedCause] = field(default_factory=dict)
+    unchecked: Mapping[str, WhyCredentialIsUnchecked] = field(default_factory=dict)
 
     def write(self) -> str:
         """Serialise this description of the leader for the lease's label ``holder``."""
@@ -129,7 +129,7 @@ class LeaderLeaseHolder:
                 seen=errors,
                 watch_period=period,
                 ended=False,
-                unchecked=_read_unchecked_causes(raw.get("unchecked")),
+                unchecked=_read_why_credentials_are_unchecked(raw.get("unchecked")),
             )
             parse_nanoseconds(holder.at)
         except (ValueError, KeyError, TypeError):
@@ -164,16 +164,16 @@ class LeaderLeaseHolder:
     goes_by = has_configuration  # released name
 
 
-def _read_unchecked_causes(raw: object) -> dict[str, UncheckedCause]:
+def _read_why_credentials_are_unchecked(raw: object) -> dict[str, WhyCredentialIsUnchecked]:
     """Parse why the leader cannot test credentials by a database login, by secret name.
 
     A cause that only a later release knows is read as ``INCONCLUSIVE``.
     """
     if not isinstance(raw, dict):
         return {}
-    causes_by_value = {cause.value: cause for cause in UncheckedCause}
+    causes_by_value = {cause.value: cause for cause in WhyCredentialIsUnchecked}
     return {
-        name: causes_by_value.get(str(cause), UncheckedCause.INCONCLUSIVE)
+        name: causes_by_value.get(str(cause), WhyCredentialIsUnchecked.INCONCLUSIVE)
         for name, cause in raw.items()
     }
 
@@ -216,12 +216,13 @@ def read_vault_errors(text: str) -> VaultErrors:
     return errors
 
 
-def lease_config_name(instance: str) -> str:
+def leader_lease_config_name(instance: str) -> str:
     """Return the name of the Docker config that records which bridge of an instance leads."""
     return f"{PREFIX}{instance}.leader"
 
 
 # Former names, which are released.
+lease_config_name = leader_lease_config_name
 task_has_ended = task_has_finished
 Holder = LeaderLeaseHolder
 write_seen = write_vault_errors

@@ -64,13 +64,15 @@ class TaskWatch:
     crashed_at: float | None = None
 
     @property
-    def keeps_vanishing(self) -> bool:
+    def has_unlisted_crash_loop(self) -> bool:
         """Whether several tasks of one slot were replaced and dropped from Swarm's task list.
 
         That is how a crash loop looks if Swarm keeps no task history. One such task is not enough,
         since it may only have left a drained node. In a global service, a node counts as a slot.
         """
         return any(count > 1 for count in self.vanished.values())
+
+    keeps_vanishing = has_unlisted_crash_loop  # released name
 
     def shifted(self, seconds: float) -> TaskWatch:
         """Return a copy with ``seconds`` added to all times, after the clock has jumped."""
@@ -180,7 +182,7 @@ class Memory:
         seen: Vault's current version and when it was first observed, by secret name.
         watches: The observations of services in a rollout, by service id.
         verdicts: Content that this process refused, by secret name, until the state config has it.
-        backoffs: Delays after failures, by ``action_key``.
+        backoffs: Delays after failures, by ``backoff_key_of``.
         rolls: The times at which each service was rolled to each Docker secret, by
             ``(service id, secret id)``.
         second_looks: Pending confirmations of something missing in Vault, by secret name.

@@ -106,7 +106,7 @@ def has_writes_besides_renewals(plan: Plan) -> bool:
     return not all(map(only_renews, plan.chains))
 
 
-def only_mirrors(chain: Chain) -> bool:
+def only_mirrors_kv_versions(chain: Chain) -> bool:
     """Return whether a sequence of actions only copies KV versions into Docker secrets."""
     return all(isinstance(action, CreateSecret) for action in chain)
 
@@ -118,7 +118,7 @@ def needs_fresh_swarm_read(chain: Chain) -> bool:
     renewals, or if all mirror KV versions. Mirroring a KV version changes no service, and the
     engine refuses a name that is taken.
     """
-    return not (only_mirrors(chain) or only_renews(chain))
+    return not (only_mirrors_kv_versions(chain) or only_renews(chain))
 
 
 def needs_read_of_whole_swarm(plan: Plan) -> bool:
@@ -148,10 +148,13 @@ def may_be_postponed(chain: Chain) -> bool:
 
     Each of its actions must need such a read, and none may be urgent.
     """
-    return all(_depends_on_whole_swarm(action) and not _is_urgent(action) for action in chain)
+    return all(
+        _depends_on_whole_swarm(action) and not _is_too_urgent_to_postpone(action)
+        for action in chain
+    )
 
 
-def _is_urgent(action: Action) -> bool:
+def _is_too_urgent_to_postpone(action: Action) -> bool:
     match action:
         case RemoveSecret():
             return False

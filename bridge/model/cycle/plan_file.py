@@ -103,7 +103,7 @@ class PlanFile:
             if current is None:
                 lines.append(f"no longer due: {planned}")
             else:
-                lines.extend(_differences(planned, current))
+                lines.extend(_differences_from_planned_change(planned, current))
         for key, current in now.by_name.items():
             if key not in self.by_name and current.kind not in _TIME_DRIVEN:
                 lines.append(f"due now and not in the plan: {current}")
@@ -164,7 +164,9 @@ def _read_change(raw: Mapping[str, Any]) -> PlannedChange:
     )
 
 
-def _differences(planned: PlannedChange, current: PlannedChange) -> Iterator[str]:
+def _differences_from_planned_change(
+    planned: PlannedChange, current: PlannedChange
+) -> Iterator[str]:
     """Yield a message if a change in the plan file differs from the change that is due now.
 
     Both changes concern the same service or Docker secret. Only the first difference is described.

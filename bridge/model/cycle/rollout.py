@@ -54,7 +54,7 @@ class SecretChange:
         return self.record.baseline_ids
 
     @property
-    def was_deferred(self) -> bool:
+    def began_without_tasks(self) -> bool:
         """Whether the service got the version at 0 replicas, and its tasks started only later."""
         return self.record.untried
 

@@ -59,7 +59,7 @@ class Snapshot:
         return min((*self.view.asked.values(), *leases), default=self.view.as_of)
 
 
-def write_view(view: VaultView) -> Json:
+def write_vault_view(view: VaultView) -> Json:
     """Return the observed state of Vault as JSON values."""
     paths = [
         [source_label(source), _write_with_class_name(document), view.queried_at(source)]
@@ -104,7 +104,7 @@ def write_memory(memory: Memory) -> Json:
 
 
 def read_memory(raw: Mapping[str, Any]) -> Memory:
-    """Parse the output of ``write_memory``; raise the same errors as ``read_view``."""
+    """Parse the output of ``write_memory``; raise the same errors as ``read_vault_view``."""
     backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
     vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
     values = frozenset(map(str, raw.get("values", ())))
@@ -117,8 +117,8 @@ def read_memory(raw: Mapping[str, Any]) -> Memory:
     return Memory(vanished=vanished, backoffs=backoffs, values=values, lives=lives)
 
 
-def read_view(raw: Mapping[str, Any]) -> VaultView:
-    """Parse the output of ``write_view``.
+def read_vault_view(raw: Mapping[str, Any]) -> VaultView:
+    """Parse the output of ``write_vault_view``.
 
     Raises:
         KeyError, ValueError, TypeError: The data is damaged or comes from another release.
@@ -210,3 +210,8 @@ def _read_flat_dataclass(raw: list[Any]) -> object:
     if "reason" in arguments:
         arguments["reason"] = Reason(arguments["reason"])
     return value_type(**arguments)
+
+
+# Former names, which are released.
+write_view = write_vault_view
+read_view = read_vault_view

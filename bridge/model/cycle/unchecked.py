@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class UncheckedCause(StrEnum):
+class WhyCredentialIsUnchecked(StrEnum):
     """Why the bridge cannot test a credential in use by a login to the database (``precheck``)."""
 
     NO_PASSWORD = "NoPassword"  # noqa: S105 - no password
@@ -19,9 +19,11 @@ class UncheckedCause(StrEnum):
 
 
 _MESSAGES = {
-    UncheckedCause.NO_PASSWORD: "`precheck` has no password for it, since it was issued before the"
+    WhyCredentialIsUnchecked.NO_PASSWORD: "`precheck` has no password for it, "
+    "since it was issued before the"
     " leading bridge started or before `precheck` was set",
-    UncheckedCause.INCONCLUSIVE: "the database has neither accepted nor refused the last login of"
+    WhyCredentialIsUnchecked.INCONCLUSIVE: "the database has neither accepted nor refused "
+    "the last login of"
     " `precheck`",
-    UncheckedCause.NO_BRIDGE: "only a running bridge repeats `precheck`",
+    WhyCredentialIsUnchecked.NO_BRIDGE: "only a running bridge repeats `precheck`",
 }

@@ -64,10 +64,10 @@ class _MessageWithRules(str):
     rules: tuple[Rule, ...]
 
     def __radd__(self, start: str) -> _MessageWithRules:
-        return _with_rules(f"{start}{self}", self.rules)
+        return _message_with_policy_rules(f"{start}{self}", self.rules)
 
 
-def _with_rules(text: str, rules: tuple[Rule, ...]) -> _MessageWithRules:
+def _message_with_policy_rules(text: str, rules: tuple[Rule, ...]) -> _MessageWithRules:
     message = _MessageWithRules(text)
     message.rules = rules
     return message
@@ -81,7 +81,9 @@ def missing_rules_suffix(*rules: Rule) -> str:
     """
     if problem := next((rule.problem for rule in rules if rule.problem), ""):
         return f"; {problem}: use another name in Vault"
-    return _with_rules("; its policy lacks:" + "".join(f"\n  {rule.hcl}" for rule in rules), rules)
+    return _message_with_policy_rules(
+        "; its policy lacks:" + "".join(f"\n  {rule.hcl}" for rule in rules), rules
+    )
 
 
 def lacks_rights(finding: Finding) -> bool:

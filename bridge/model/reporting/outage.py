@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class KeptCredential:
+class CredentialDuringOutage:
     """A credential's expiry times while the swarm is unreachable.
 
     Times are seconds since the epoch, or None if unknown.
@@ -44,7 +44,7 @@ class Outage:
 
     since: float
     informed: bool = True
-    credentials: tuple[KeptCredential, ...] = ()
+    credentials: tuple[CredentialDuringOutage, ...] = ()
 
     @property
     def renews_leases(self) -> bool:
@@ -71,3 +71,7 @@ class Outage:
     def deadline(self) -> float | None:
         """When the first credential in use stops working if the outage lasts; None if unknown."""
         return min(self.deadlines.values(), default=None)
+
+
+# Former names, which are released.
+KeptCredential = CredentialDuringOutage

@@ -122,14 +122,17 @@ def removed_versions(
     copies = latest_label_copies((in_state, *(secret.labels for secret in secrets)), existing_ids)
     if not copies:
         return []
-    existing = {_version_key(version) for version in map(SecretVersion.read, secrets) if version}
+    existing = {
+        _key_of_mirrored_version(version) for version in map(SecretVersion.read, secrets) if version
+    }
     removed = []
     for copy in map(intern_secret, copies.values()):
         version = SecretVersion.read(copy)
-        if version and _version_key(version) not in existing:  # or else it was mirrored again
+        # or else it was mirrored again
+        if version and _key_of_mirrored_version(version) not in existing:
             removed.append(copy)
     return removed
 
 
-def _version_key(version: SecretVersion) -> tuple[object, ...]:
+def _key_of_mirrored_version(version: SecretVersion) -> tuple[object, ...]:
     return version.instance, version.secret, version.identity, version.remade

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.labels import FILE, FILES_OF, INSTANCE, LAYOUT, PARTS, PREFIX, SOURCE
-from bridge.model.versions.names import name_of_file
+from bridge.model.versions.names import docker_base_name_of_file
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
@@ -78,8 +78,8 @@ def docker_names_of_extra_files(secret: str, files: list[str], docker_name: str)
     file, and the others get the same suffix, such as ``_v2``.
     """
     first, *others = files
-    version = docker_name.removeprefix(name_of_file(secret, first))
-    return {file: name_of_file(secret, file) + version for file in others}
+    version = docker_name.removeprefix(docker_base_name_of_file(secret, first))
+    return {file: docker_base_name_of_file(secret, file) + version for file in others}
 
 
 def labels_for_extra_file(labels: Mapping[str, str], file: str) -> dict[str, str]:

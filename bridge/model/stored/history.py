@@ -21,7 +21,7 @@ _QUARANTINE_TEXTS = {
 }
 
 
-def is_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
+def is_quarantine_from_adoption(mark: Quarantine, versions: Iterable[SecretVersion]) -> bool:
     """Return whether a quarantine was written by the command ``adopt``, and not for a fault.
 
     ``adopt`` sets other versions aside for a service, to keep the service on its adopted version.
@@ -36,7 +36,11 @@ def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: s
     ids = set()
     for version in versions:
         mark = version.asides.get(service_id)
-        if mark and not version.is_quarantined_for_all and is_from_adoption(mark, versions):
+        if (
+            mark
+            and not version.is_quarantined_for_all
+            and is_quarantine_from_adoption(mark, versions)
+        ):
             ids.add(version.id)
     return ids
 
@@ -51,7 +55,7 @@ def without_quarantines_from_adoption(versions: Sequence[SecretVersion]) -> list
         marks = {
             service_id: mark
             for service_id, mark in version.asides.items()
-            if not (service_id and is_from_adoption(mark, versions))
+            if not (service_id and is_quarantine_from_adoption(mark, versions))
         }
         shown.append(version if marks == version.asides else replace(version, asides=marks))
     return shown

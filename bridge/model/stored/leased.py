@@ -16,7 +16,7 @@ from typing import Any
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
-from bridge.model.content.fields import text_of
+from bridge.model.content.fields import string_field_value
 from bridge.model.reasons import Reason
 from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION
 from bridge.model.text.times import timestamp
@@ -186,7 +186,9 @@ def split_content_and_lease(
     """
     if lease is None:
         return fields, {}
-    lease_id, accessor = (text_of(fields, key) for key in (lease.id_field, lease.accessor_field))
+    lease_id, accessor = (
+        string_field_value(fields, key) for key in (lease.id_field, lease.accessor_field)
+    )
     prefix = lease.role.lease_prefix
     if (
         not lease_id.startswith(prefix)

@@ -90,13 +90,15 @@ class RollRecord:
     starts_in_vain: bool = False
 
     @property
-    def is_closed(self) -> bool:
+    def is_done_and_cannot_reopen(self) -> bool:
         """Whether the rollout has finished and cannot be opened again.
 
         A rollout to a job or to a service at 0 replicas (``untried``) does not count, even if it is
         done. It may be opened again once the service has tasks.
         """
         return bool(self.done) and not self.untried
+
+    is_closed = is_done_and_cannot_reopen  # released name
 
     @property
     def baseline_ids(self) -> frozenset[str]:
@@ -113,7 +115,7 @@ class RollRecord:
             "scaled": self.scaled_from,
             "up": self.uptime,
         }
-        if self.is_closed:
+        if self.is_done_and_cannot_reopen:
             details = {"repairs": self.repairs, "skipped": self.skipped, **numbers, "job": self.job}
             return json.dumps(
                 {"at": self.at, "done": self.done} | {k: v for k, v in details.items() if v}
@@ -187,7 +189,7 @@ FAILURE_CAUSES = frozenset(
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class UndecidedTries:
+class RetriesWithoutVerdict:
     """The record of retrying a version on a service that fails on its former version too.
 
     It is then unknown whether the new version is to blame, so the bridge rolls it out again.
@@ -209,7 +211,7 @@ class UndecidedTries:
     is_late: bool = False
 
     @classmethod
-    def read(cls, raw: Mapping[str, Any]) -> UndecidedTries:
+    def read(cls, raw: Mapping[str, Any]) -> RetriesWithoutVerdict:
         """Parse the ``tries`` field of a quarantine's label."""
         return cls(
             frame=str(raw["frame"]),
@@ -237,7 +239,7 @@ class Quarantine:
     at: str
     why: str
     tried: bool = False
-    tries: UndecidedTries | None = None
+    tries: RetriesWithoutVerdict | None = None
     is_final: bool = field(default=False, kw_only=True)
 
     @property
@@ -270,7 +272,7 @@ class Quarantine:
             # an operator's reason must stay equal to the request's
             if by != QuarantineCause.OPERATOR:
                 why = mask_engine_text(why)  # earlier releases stored task errors unmasked
-            tries = UndecidedTries.read(raw["tries"]) if "tries" in raw else None
+            tries = RetriesWithoutVerdict.read(raw["tries"]) if "tries" in raw else None
             return cls(by, at, why, bool(raw.get("tried")), tries, is_final=bool(raw.get("final")))
         except PARSE_ERRORS:
             return cls(QuarantineCause.OPERATOR, "", "its label `aside` cannot be read")

@@ -27,7 +27,7 @@ class PeriodWithoutTask:
 
 
 @dataclass(frozen=True, slots=True)
-class UpBeforeUpdate:
+class ServiceUpBeforeUpdate:
     """The record that a service had all its tasks when the bridge updated it.
 
     Attributes:
@@ -46,7 +46,7 @@ class UpBeforeUpdate:
         return at if self.start is None else f"{at} {self.start:.0f}"
 
     @classmethod
-    def read(cls, text: str) -> UpBeforeUpdate:
+    def read(cls, text: str) -> ServiceUpBeforeUpdate:
         """Parse the label ``was_up.<service id>``.
 
         A damaged time is read as 0, so that the update counts as older than any outage of the

@@ -27,12 +27,12 @@ class ReplacedVersion:
     number: int | None
 
 
-def write_replaced(versions: Iterable[ReplacedVersion]) -> str:
+def write_replaced_versions(versions: Iterable[ReplacedVersion]) -> str:
     """Serialise the versions that a rotation takes out of use, for the label ``replaces``."""
     return json.dumps([astuple(version) for version in versions], separators=(",", ":"))
 
 
-def read_replaced(text: str) -> tuple[ReplacedVersion, ...]:
+def read_replaced_versions(text: str) -> tuple[ReplacedVersion, ...]:
     """Parse a version's label ``replaces``; return no versions if it is empty or damaged."""
     if not text:
         return ()

@@ -15,7 +15,12 @@ from typing import Any
 
 from bridge.former_paths import retired_names
 from bridge.model.text.times import parse_nanoseconds
-from bridge.model.versions.labels import OPERATOR_REQUEST, PREFIX, REQUESTED, read_by_name
+from bridge.model.versions.labels import (
+    OPERATOR_REQUEST,
+    PREFIX,
+    REQUESTED,
+    read_labels_with_prefix,
+)
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity
 
 PAUSE = f"{PREFIX}pause"
@@ -153,7 +158,7 @@ class OperatorRequest:
             return cls(
                 do=RequestCommand(raw["do"]),
                 at=str(raw["at"]),
-                why=_read_reason(raw),
+                why=_read_operator_reason(raw),
                 to=None if to is None else int(to),
                 refused=str(raw.get("refused", "")),
                 at_once=bool(raw.get("at_once")),
@@ -203,7 +208,7 @@ class Pause:
         """Parse a pause from its label. A damaged label still counts as a pause."""
         try:
             raw = json.loads(text)
-            return cls(str(raw["at"]), _read_reason(raw), str(raw.get("by", "")))
+            return cls(str(raw["at"]), _read_operator_reason(raw), str(raw.get("by", "")))
         except (ValueError, KeyError, TypeError, AttributeError):
             return cls("", "its label cannot be read")
 
@@ -305,7 +310,7 @@ def requested_by_label(request: OperatorRequest | None, do: RequestCommand) -> d
     return {OPERATOR_REQUEST: request.write()} if request and request.do == do else {}
 
 
-def _read_reason(raw: Mapping[str, object]) -> str:
+def _read_operator_reason(raw: Mapping[str, object]) -> str:
     """Return an operator's stored reason, with invalid characters replaced.
 
     Earlier releases stored invalid UTF-8, which the status page cannot encode.
@@ -337,7 +342,7 @@ def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
 
 def read_operator_requests(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:
     """Return all operator requests, by secret name."""
-    return read_by_name(labels, REQUEST_PREFIX, OperatorRequest.read)
+    return read_labels_with_prefix(labels, REQUEST_PREFIX, OperatorRequest.read)
 
 
 def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pause]:
@@ -355,12 +360,12 @@ def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pau
 
 def read_file_fields_requests(labels: Mapping[str, str]) -> dict[str, FileFieldsRequest]:
     """Return, by secret name, the requests to apply a changed file name, owner or mode at once."""
-    return read_by_name(labels, FIELDS, FileFieldsRequest.read)
+    return read_labels_with_prefix(labels, FIELDS, FileFieldsRequest.read)
 
 
 def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
     """Return all approvals, by secret name."""
-    return read_by_name(labels, APPROVED, Approval.read)
+    return read_labels_with_prefix(labels, APPROVED, Approval.read)
 
 
 class WaitUntil(StrEnum):

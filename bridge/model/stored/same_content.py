@@ -70,10 +70,12 @@ def versions_with_other_bytes(
     Equal content is recognised even if the versions in between were pruned.
     """
     same = version_ids_with_same_bytes(newest, older)
-    return [v for v in older if v.id not in same and not _is_unchanged_since(v, newest)]
+    return [
+        v for v in older if v.id not in same and not _is_value_unchanged_since_version(v, newest)
+    ]
 
 
-def _is_unchanged_since(version: SecretVersion, newest: SecretVersion) -> bool:
+def _is_value_unchanged_since_version(version: SecretVersion, newest: SecretVersion) -> bool:
     """Return whether the label ``since`` of ``newest`` shows that ``version`` has its value."""
     if newest.since is None or version.shape != newest.shape:
         return False

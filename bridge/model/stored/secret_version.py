@@ -23,10 +23,10 @@ from bridge.model.stored.marks import (
     BlockedRollout,
     Quarantine,
     QuarantineCause,
+    RetriesWithoutVerdict,
     RollRecord,
-    UndecidedTries,
 )
-from bridge.model.stored.replaced import ReplacedVersion, read_replaced
+from bridge.model.stored.replaced import ReplacedVersion, read_replaced_versions
 from bridge.model.stored.requests import OperatorRequest, RotationRequest
 from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.stored.unconfirmed import UnconfirmedServices
@@ -61,13 +61,13 @@ from bridge.model.versions.labels import (
     UNCHANGED,
     UNCONFIRMED,
     UNUSED,
-    labels_by_service,
+    label_names_by_service,
     origin_of,
-    read_by_name,
+    read_labels_with_prefix,
 )
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
-from bridge.model.versions.version_name import VersionName, name_version
+from bridge.model.versions.version_name import VersionName, display_name_of_version
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
@@ -183,7 +183,7 @@ class SecretVersion:
     def __post_init__(self) -> None:
         """Precompute what every cycle needs, since a version is cached until its labels change."""
         rotation = rotation_name(self.instance, self.secret, self.identity)
-        name = name_version(
+        name = display_name_of_version(
             self.secret,
             self.identity.version,
             self.docker_name,
@@ -224,7 +224,7 @@ class SecretVersion:
         return self.removed and not self.available_files
 
     @property
-    def as_created(self) -> SecretVersion:
+    def as_stored_in_labels(self) -> SecretVersion:
         """The version as its labels describe it, including files that have since been removed."""
         return (SecretVersion.read(self.read_from) if self.read_from else None) or self
 
@@ -293,12 +293,14 @@ class SecretVersion:
         return self.is_quarantined_for_all and self.asides[""].by == QuarantineCause.OPERATOR
 
     @property
-    def declared_unused(self) -> str:
+    def declared_unused_at(self) -> str:
         """When the bridge declared the value safe to revoke, RFC 3339; empty if it never did.
 
         The time stays even if the bridge has taken the declaration back since.
         """
         return self.unused or self.retired
+
+    declared_unused = declared_unused_at  # released name
 
     @property
     def has_any_rollout(self) -> bool:
@@ -329,9 +331,11 @@ class SecretVersion:
         return bool(self.blocks)
 
     @property
-    def failed_services(self) -> list[str]:
+    def failed_service_ids(self) -> list[str]:
         """Ids of the services whose failure is blamed on this version alone; "" means all."""
         return list(self.quarantines(QuarantineCause.FAILURE))
+
+    failed_services = failed_service_ids  # released name
 
     @property
     def outlived(self) -> bool:
@@ -427,9 +431,11 @@ class SecretVersion:
 
     ours_since = managed_since  # released name
 
-    def made_before(self, other: SecretVersion) -> bool:
+    def was_created_in_vault_before(self, other: SecretVersion) -> bool:
         """Return whether Vault created this version before ``other``, by time and not by number."""
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
+
+    made_before = was_created_in_vault_before  # released name
 
     def as_replaced_version(self, new: Identity) -> ReplacedVersion:
         """Return this version as an entry for the label ``replaces`` of the later version ``new``.
@@ -479,12 +485,12 @@ class SecretVersion:
         # If no service has baked on a generation, a retry would only delay issuing the next one.
         return self.leased is None or self.baked_anywhere
 
-    def retry_record_for(self, service_id: str) -> UndecidedTries | None:
+    def retry_record_for(self, service_id: str) -> RetriesWithoutVerdict | None:
         """Return the record of the version's retries on a service; None if there is none."""
         quarantine = self.quarantine_for(service_id)
         return quarantine.tries if quarantine else None
 
-    def has_a_try_left(self, service_id: str) -> bool:
+    def will_be_retried_on(self, service_id: str) -> bool:
         """Return whether the quarantined version is being, or will be, tried again on a service."""
         if self.awaits_retry_for_verdict(service_id):
             return True
@@ -493,28 +499,32 @@ class SecretVersion:
             return False
         return not quarantine.tried or self.is_rolling_to(service_id)
 
+    has_a_try_left = will_be_retried_on  # released name
+
     def is_rolling_to(self, service_id: str) -> bool:
         """Return whether the version's rollout to a service is open."""
-        return self.open_record(service_id) is not None
+        return self.open_rollout_record(service_id) is not None
 
     def do_deploys_keep_replacing_tasks(self, service_id: str) -> bool:
         """Return whether repeated deploys replace a service's new tasks before any of them is up.
 
         Only an open rollout of this version counts.
         """
-        record = self.open_record(service_id)
+        record = self.open_rollout_record(service_id)
         return record is not None and record.starts_in_vain
 
     def finished_rollout_to(self, service_id: str) -> bool:
         """Return whether the rollout to a service has finished, even if no task ran the version."""
-        return self.rolled_at(service_id) is not None
+        return self.rollout_finished_at(service_id) is not None
 
     rolled = finished_rollout_to  # released name
 
-    def rolled_at(self, service_id: str) -> float | None:
+    def rollout_finished_at(self, service_id: str) -> float | None:
         """Return when the rollout to a service finished; None if it has not."""
         record = self.records.get(service_id)
         return parse_seconds(record.done) if record and record.done else None
+
+    rolled_at = rollout_finished_at  # released name
 
     def baseline_ids(self, service_id: str) -> frozenset[str] | None:
         """Return the ids of the Docker secrets that a service had before its rollout.
@@ -546,12 +556,14 @@ class SecretVersion:
 
     untried = record_if_no_task_ran_and_not_good  # released name
 
-    def is_untried_by(self, service_id: str) -> bool:
+    def is_unproved_for_lack_of_tasks(self, service_id: str) -> bool:
         """Return whether a service got the version without running a task, and it is not good yet.
 
         That happens to a job, and to a service that is scaled to 0.
         """
         return self.record_if_no_task_ran_and_not_good(service_id) is not None
+
+    is_untried_by = is_unproved_for_lack_of_tasks  # released name
 
     def record_of_rollout_without_tasks(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
@@ -564,7 +576,7 @@ class SecretVersion:
 
     never_run_by = record_of_rollout_without_tasks  # released name
 
-    def came_without_rollout(self, service_id: str) -> bool:
+    def is_untested_by_rollout_to(self, service_id: str) -> bool:
         """Return whether a service got the version without any rollout watching its tasks.
 
         Either a deploy gave the service the version, or the rollout started no task, as for a job.
@@ -582,7 +594,7 @@ class SecretVersion:
         quarantined for all services. That happens in only one way: an operator rolled back from v2
         to v1, v1 failed, and the service is now returning to v2, on which it was healthy before.
         """
-        record = self.open_record(service_id)
+        record = self.open_rollout_record(service_id)
         return self.counts_as_working or bool(
             record and record.back and self.is_quarantined_for_all
         )
@@ -629,7 +641,7 @@ class SecretVersion:
         """Return whether a service's rollout could not start its tasks, and awaits a retry."""
         return self.blocked_rollout_to(service_id) is not None
 
-    def is_blocked_by_short_run(self, service_id: str) -> bool:
+    def was_rolled_back_for_short_worker_run(self, service_id: str) -> bool:
         """Return whether Swarm rolled a worker back only because it finished its run too soon.
 
         Swarm takes any exit within the update's ``monitor`` period for a failure.
@@ -651,17 +663,21 @@ class SecretVersion:
 
     def is_rolling_forward_to(self, service_id: str) -> bool:
         """Return whether a service's rollout is open, and is no rollback."""
-        record = self.open_record(service_id)
+        record = self.open_rollout_record(service_id)
         return record is not None and not record.back
 
-    def open_record(self, service_id: str) -> RollRecord | None:
+    def open_rollout_record(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if that rollout has not finished."""
         record = self.records.get(service_id)
         return record if record and not record.done else None
 
+    open_record = open_rollout_record  # released name
+
     def record_of_unproved_rollout(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if no task has proven the version yet."""
-        return self.open_record(service_id) or self.record_if_no_task_ran_and_not_good(service_id)
+        return self.open_rollout_record(service_id) or self.record_if_no_task_ran_and_not_good(
+            service_id
+        )
 
     unproven_record = record_of_unproved_rollout  # released name
 
@@ -774,11 +790,11 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
 
 
 def _read_vault_outage_times(labels: Mapping[str, str]) -> Mapping[str, str]:
-    return read_by_name(labels, SEALED, str) or _EMPTY_MAP
+    return read_labels_with_prefix(labels, SEALED, str) or _EMPTY_MAP
 
 
 def _read_stale_deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
-    return read_by_name(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
+    return read_labels_with_prefix(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
 
 
 def _read_operator_request(labels: Mapping[str, str], label: str) -> OperatorRequest | None:
@@ -791,7 +807,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
     if origin is None:
         return None
     remade = labels.get(REMADE, "")
-    service_ids = frozenset(labels_by_service(labels)) or _EMPTY_SET
+    service_ids = frozenset(label_names_by_service(labels)) or _EMPTY_SET
     # Most versions have no quarantine or record, so skip the label scan for each kind.
     marks = labels if service_ids or QUARANTINE in labels else {}
     return SecretVersion(
@@ -811,14 +827,14 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         allowed=_parse_deletion_state(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME_BYTES, ""),
         since=ContentOrigin.read(labels.get(CONTENT_ORIGIN, "")),
-        replaces=read_replaced(labels.get(REPLACES, "")),
+        replaces=read_replaced_versions(labels.get(REPLACES, "")),
         asides=quarantines_in(marks) or _EMPTY_MAP,
-        records=read_by_name(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
+        records=read_labels_with_prefix(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
         leased=Leased.read(labels),
         shape=labels.get(SHAPE, ""),
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
-        blocks=read_by_name(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
+        blocks=read_labels_with_prefix(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
         sealed=_read_vault_outage_times(marks),
         deploys=_read_stale_deploys(marks),
         about=service_ids,

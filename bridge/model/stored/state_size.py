@@ -96,17 +96,19 @@ def _space_saving_edits(labels: Mapping[str, str]) -> Iterator[tuple[str, str | 
     yield from ((key, None) for key in own if key.startswith(derivable))
     for limit in (MAX_REASON_LENGTH, 40):
         yield from (
-            (k, _with_short_reason(labels[k], limit)) for k in own if not k.startswith(derivable)
+            (k, _with_operator_reason_shortened(labels[k], limit))
+            for k in own
+            if not k.startswith(derivable)
         )
 
 
-def _with_short_reason(value: str, limit: int) -> str:
+def _with_operator_reason_shortened(value: str, limit: int) -> str:
     """Return a stored request or pause with the operator's reason cut to ``limit`` characters."""
     try:
         raw = json.loads(value)
         raw["why"] = shortened(raw["why"], limit)
         if "then" in raw:
-            raw["then"] = [_with_short_reason(queued, limit) for queued in raw["then"]]
+            raw["then"] = [_with_operator_reason_shortened(queued, limit) for queued in raw["then"]]
     except PARSE_ERRORS:
         return value
     return min(value, json.dumps(raw), key=len)

@@ -26,16 +26,20 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.model.configuration.desired import DesiredSecret, FileFields
-from bridge.model.configuration.hand_made_names import match_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Reference
-from bridge.model.swarm.spec import RawReference, edited_file, new_file
+from bridge.model.swarm.spec import (
+    RawReference,
+    file_fields_for_new_reference,
+    with_file_fields_applied,
+)
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_version_name
 
 
-def secret_of(labels: Mapping[str, str], instance: str) -> str | None:
+def secret_name_in_labels(labels: Mapping[str, str], instance: str) -> str | None:
     """Return the secret name in a Docker secret's labels; None unless this instance owns it."""
     return labels.get(SECRET) if labels.get(INSTANCE) == instance else None
 
@@ -66,15 +70,16 @@ class AllowedReferenceChanges:
         # The files of a renamed secret are one version, and leave together.
         names.update(
             filter(
-                None, map(self._secret_of, filter(self._may_be_replaced_by_a_version, self.present))
+                None,
+                map(self._secret_name_of, filter(self._may_be_replaced_by_a_version, self.present)),
             )
         )
         return [
             ref
             for ref in self.present
-            if self._secret_of(ref) in names
+            if self._secret_name_of(ref) in names
             or self._may_be_replaced_by_a_version(ref)
-            or self._was_removed(ref)
+            or self._refers_to_removed_version(ref)
         ]
 
     movable = property(lambda self: self.replaceable_references)  # released name
@@ -86,16 +91,18 @@ class AllowedReferenceChanges:
 
     recorded = property(lambda self: self.restorable_references)  # released name
 
-    def may_get(self, reference: Reference) -> bool:
+    def may_add_reference(self, reference: Reference) -> bool:
         """Return whether the bridge may add this secret reference to the service."""
         if reference in self.restorable_references:
             return True
         return (
-            self._secret_of(reference) == self.secret.name
-            and _file_fields_of(reference) in self._allowed_files
+            self._secret_name_of(reference) == self.secret.name
+            and _file_fields_of(reference) in self._allowed_file_fields
         )
 
-    def may_lose(self, reference: Reference, added: Collection[Reference]) -> bool:
+    may_get = may_add_reference  # released name
+
+    def may_remove_reference(self, reference: Reference, added: Collection[Reference]) -> bool:
         """Return whether an update may remove this reference while it adds those in ``added``."""
         if reference not in self.replaceable_references:
             return False
@@ -103,14 +110,18 @@ class AllowedReferenceChanges:
             return True
         return any(_file_fields_of(other) == _file_fields_of(reference) for other in added)
 
+    may_lose = may_remove_reference  # released name
+
     @cached_property
-    def _allowed_files(self) -> list[RawReference]:
+    def _allowed_file_fields(self) -> list[RawReference]:
         """The ``File`` values (target, owner, mode) with which the service may have the secret."""
         present = [_file_fields_of(reference) for reference in self.replaceable_references]
         places = [*present, *map(_file_fields_of, self.restorable_references)]
         for fields in self.files:
-            places += [edited_file(file, fields) for file in present]
-            places += [new_file(fields, name) for name in self.secret.names.values()]
+            places += [with_file_fields_applied(file, fields) for file in present]
+            places += [
+                file_fields_for_new_reference(fields, name) for name in self.secret.names.values()
+            ]
         return places
 
     def _may_be_replaced_by_a_version(self, reference: Reference) -> bool:
@@ -128,15 +139,15 @@ class AllowedReferenceChanges:
             or self._docker_secret_labels(reference).get(INSTANCE, self.instance) != self.instance
         ):
             return False
-        match = match_name(self.secret, reference.secret_name)
+        match = match_hand_made_name(self.secret, reference.secret_name)
         if match and match.is_replaceable:
             return True
         targets = {fields.target for fields in self.files}
         if len(self.files) > 1:  # in a list, an entry without a target means the default one
             targets.update(self.secret.names.values())
-        return self._secret_of(reference) is not None and reference.target in targets
+        return self._secret_name_of(reference) is not None and reference.target in targets
 
-    def _was_removed(self, reference: Reference) -> bool:
+    def _refers_to_removed_version(self, reference: Reference) -> bool:
         """Return whether a reference names a version whose Docker secret no longer exists.
 
         A rollback by Swarm can restore references to removed Docker secrets.
@@ -146,8 +157,8 @@ class AllowedReferenceChanges:
         names = self.secret.names.values()
         return any(is_version_name(name, reference.secret_name) for name in names)
 
-    def _secret_of(self, reference: Reference) -> str | None:
-        return secret_of(self._docker_secret_labels(reference), self.instance)
+    def _secret_name_of(self, reference: Reference) -> str | None:
+        return secret_name_in_labels(self._docker_secret_labels(reference), self.instance)
 
     def _docker_secret_labels(self, reference: Reference) -> Mapping[str, str]:
         docker_secret = self.docker_secrets.get(reference.secret_id)
@@ -165,11 +176,13 @@ def forbidden_change(
     """
     added = [reference for reference in after if reference not in before]
     for reference in added:
-        if not any(allowance.may_get(reference) for allowance in allowances):
+        if not any(allowance.may_add_reference(reference) for allowance in allowances):
             owner = f"{reference.uid}:{reference.gid}, mode {reference.mode:04o}"
             return f"it may not get {reference.secret_name} as {reference.file_name} ({owner})"
     for reference in before:
-        if reference not in after and not any(a.may_lose(reference, added) for a in allowances):
+        if reference not in after and not any(
+            a.may_remove_reference(reference, added) for a in allowances
+        ):
             return f"it may not lose {reference.secret_name} as {reference.file_name}"
     if not _unrelated_references_keep_order(before, after, allowances):
         return "its other secrets must keep their order"
@@ -194,4 +207,5 @@ def _file_fields_of(reference: Reference) -> RawReference:
 
 
 # Former names, which are released.
+secret_of = secret_name_in_labels
 Allowance = AllowedReferenceChanges

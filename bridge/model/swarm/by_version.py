@@ -54,7 +54,7 @@ def with_version_ids(view: SwarmView) -> SwarmView:
     )
 
 
-def with_adopted_aliases(view: SwarmView) -> SwarmView:
+def with_files_of_aliases_filled_in(view: SwarmView) -> SwarmView:
     """Return the view with ``Reference.file`` set on each service's references to aliases.
 
     ``file`` says which of the secret's ``files`` the alias holds. ``with_version_ids`` sets it too,
@@ -71,7 +71,7 @@ def with_adopted_aliases(view: SwarmView) -> SwarmView:
 
 
 def _referenced_docker_ids(view: SwarmView) -> frozenset[str]:
-    named = set(view.used_ids)
+    named = set(view.used_secret_ids)
     for service in view.services:
         named.update(service.previous or ())
     named.update(reference["SecretID"] for reference in _restorable_references(view))
@@ -216,7 +216,9 @@ class _VersionResolver:
             return None
         originals = {self._original.get(docker_id, docker_id) for docker_id in ids}
         same = (v for v in self._view.versions_of(*secret) if v.unchanged >= originals)
-        later = [version for version in same if _may_count_as_having(version, service_id)]
+        later = [
+            version for version in same if _may_service_count_as_having_version(version, service_id)
+        ]
         return max(later, key=lambda version: version.created, default=None)
 
 
@@ -241,13 +243,13 @@ def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
     return not doubt and bool(version.is_rollout_complete or version.has_baked(service_id))
 
 
-def _may_count_as_having(version: SecretVersion, service_id: str) -> bool:
+def _may_service_count_as_having_version(version: SecretVersion, service_id: str) -> bool:
     """Return whether a service whose files have this version's bytes counts as having it.
 
     It does not count while the version is quarantined for it, or is being rolled out to it. The
     service's old and new tasks must then remain distinguishable.
     """
-    record = version.open_record(service_id)
+    record = version.open_rollout_record(service_id)
     rolled_out = record is not None and not (record.back or version.id in record.baseline_ids)
     return not (rolled_out or version.quarantine_for(service_id))
 

@@ -81,9 +81,9 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
     summaries = [
         [
             node.get("ID"),
-            _nested_object(node, "Status").get("State"),
+            _dict_field_or_empty(node, "Status").get("State"),
             node.get("Spec"),
-            {k: v for k, v in _nested_object(node, "Description").items() if k != "TLSInfo"},
+            {k: v for k, v in _dict_field_or_empty(node, "Description").items() if k != "TLSInfo"},
         ]
         for node in nodes
         if isinstance(node, dict)
@@ -91,7 +91,7 @@ def scheduler_inputs_hash(nodes: Iterable[Mapping[str, Any]]) -> str:
     return _digest(sorted(summaries, key=lambda node: str(node[0])))
 
 
-def _nested_object(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+def _dict_field_or_empty(node: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     """Return ``node[key]`` of a swarm node's JSON; an empty dict if it is missing or no dict."""
     part = node.get(key)
     return part if isinstance(part, dict) else {}

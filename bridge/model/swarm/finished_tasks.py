@@ -58,12 +58,14 @@ def with_completed_services_marked(
     ):
         latest[task.service_id][task.slot_key] = task
     return [
-        replace(s, completed=True) if s and _have_completed(latest.get(s.id, {}).values()) else s
+        replace(s, completed=True)
+        if s and _have_all_exited_with_0(latest.get(s.id, {}).values())
+        else s
         for s in services
     ]
 
 
-def _have_completed(latest: Iterable[Task]) -> bool:
+def _have_all_exited_with_0(latest: Iterable[Task]) -> bool:
     """Return whether the tasks have all exited with 0, and there is at least one.
 
     Tasks that were stopped from outside or lost with their node are ignored.

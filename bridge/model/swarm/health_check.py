@@ -16,7 +16,7 @@ _STOP_GRACE_PERIOD = 10 * _NANO
 TIMINGS = ("Interval", "Timeout", "Retries")
 
 
-def time_to_fail(container: Mapping[str, Any]) -> float:
+def seconds_until_health_check_fails(container: Mapping[str, Any]) -> float:
     """Return the longest time, in seconds, that a health check needs to stop a broken task.
 
     The time counts from the last probe that passed. Each later probe may hang until its timeout,
@@ -37,7 +37,7 @@ def time_to_fail(container: Mapping[str, Any]) -> float:
 
 def probe_interval(container: Mapping[str, Any]) -> float:
     """Return the seconds that a new task waits for its first probe; 0 without a health check."""
-    if not time_to_fail(container):
+    if not seconds_until_health_check_fails(container):
         return 0.0
     return float(container["Healthcheck"].get("Interval") or _INTERVAL) / _NANO
 

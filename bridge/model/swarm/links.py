@@ -210,10 +210,10 @@ class LinkIndex:
                 changed |= self._replace_node(
                     key, _configured_secret_node(secret) if secret else None
                 )
-            changed |= self._reindex_patterns(secrets)
+            changed |= self._reindex_adopt_name_patterns(secrets)
         return changed
 
-    def _reindex_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
+    def _reindex_adopt_name_patterns(self, secrets: Iterable[DesiredSecret]) -> set[Key]:
         """Index again the Docker secrets that a new or removed ``adopt_names`` pattern matches."""
         patterns = frozenset(
             pattern for secret in secrets for pattern in wildcard_adopt_names(secret)
@@ -280,7 +280,7 @@ class LinkIndex:
                 All secrets of one Vault path have the same answer, and finding it means visiting
                 them all.
         """
-        if not self._is_linked_to_managed(secret):
+        if not self._is_linked_to_managed_secret(secret):
             return {secret}  # all services may share a certificate that no bridge manages
         if at_rest is None or secret in linking:
             return set()
@@ -316,7 +316,7 @@ class LinkIndex:
         """Return the group of all objects."""
         return LinkedObjects(frozenset(self._holders))
 
-    def _is_linked_to_managed(self, secret_id: Key) -> bool:
+    def _is_linked_to_managed_secret(self, secret_id: Key) -> bool:
         """Return whether a Docker secret matters to a bridge, even if it has been removed.
 
         It does if it has a bridge's labels. It also does if a configured secret or a bridge's
@@ -337,7 +337,9 @@ class LinkIndex:
         former = self._nodes.pop(own_key, None)
         if former:
             changed.update(former.keys, former.services)
-            changed.update(filter(self._is_linked_to_managed, _dropped_secret_ids(former, node)))
+            changed.update(
+                filter(self._is_linked_to_managed_secret, _dropped_secret_ids(former, node))
+            )
             for key in former.links:
                 holders = self._holders[key]
                 holders.remove(former)
@@ -377,13 +379,13 @@ def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _Graph
         keys.append(secret.labels[ALIAS_OF])
     services: tuple[Key, ...] = ()
     if version := SecretVersion.read(secret):
-        keys += _version_keys(version)
+        keys += _keys_mentioned_by_version(version)
         services = tuple(filter(None, version.about))
     is_managed = any(label.startswith(PREFIX) for label in secret.labels)
     return _GraphNode(tuple(dict.fromkeys(keys)), is_managed=is_managed, services=services)
 
 
-def _version_keys(version: SecretVersion) -> Iterator[Key]:
+def _keys_mentioned_by_version(version: SecretVersion) -> Iterator[Key]:
     source = version.identity.source
     yield source  # secrets of one path declare a value unused together
     yield from version.former_aliases
@@ -395,7 +397,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
     # These keys link its hand-made Docker secrets even after the secret leaves the configuration.
     yield from map(docker_name_key, hand_made_names_in(version))
     if version.adopted or version.file:
-        yield from _keys_of_name(version.secret)
+        yield from _docker_name_keys_of_secret(version.secret)
     for deploy in version.deploys.values():
         yield docker_name_key(deploy.named)
     yield from (("credential", tie) for tie in version.credential_keys)
@@ -403,7 +405,7 @@ def _version_keys(version: SecretVersion) -> Iterator[Key]:
         yield "role", (source.namespace, source.mount, version.leased.role)
 
 
-def _keys_of_name(name: str) -> tuple[Key, Key]:
+def _docker_name_keys_of_secret(name: str) -> tuple[Key, Key]:
     # A name may itself end like a version: ``key_v2`` has the versions ``key_v2_v1``, ...
     return docker_name_key(name), docker_name_key(f"{name}_v1")
 
@@ -411,7 +413,7 @@ def _keys_of_name(name: str) -> tuple[Key, Key]:
 def _configured_secret_node(secret: DesiredSecret) -> _GraphNode:
     keys: list[Key] = [secret_key(secret.name), secret.source]
     for name in (secret.name, *secret.hand_made_base_names):
-        keys += _keys_of_name(name)
+        keys += _docker_name_keys_of_secret(name)
     keys += ((_PATTERN, pattern) for pattern in wildcard_adopt_names(secret))
     services = dict.fromkeys(service_key(mapping.service) for mapping in secret.services)
     return _GraphNode(tuple(dict.fromkeys(keys)), is_managed=True, services=tuple(services))

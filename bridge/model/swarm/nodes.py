@@ -31,7 +31,7 @@ class Node:
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> Node:
         """Parse a node from the Engine API."""
-        attributes = _attributes(raw)
+        attributes = _read_constraint_attributes(raw)
         unavailable = _UNAVAILABLE.get((raw.get("Spec") or {}).get("Availability", ""))
         # Healthy nodes are `unknown` or `disconnected` for a moment after each election.
         if raw["Status"].get("State") == "down":
@@ -48,26 +48,26 @@ class Node:
 
         A constraint that the bridge cannot evaluate counts as met.
         """
-        return not self.unavailable and self.may_meet(constraints)
+        return not self.unavailable and self.may_meet_constraints(constraints)
 
-    def may_meet(self, constraints: Iterable[str]) -> bool:
+    def may_meet_constraints(self, constraints: Iterable[str]) -> bool:
         """Return whether the node may meet these placement constraints.
 
         A constraint that the bridge cannot evaluate counts as met.
         """
-        return all(self._meets(constraint) is not False for constraint in constraints)
+        return all(self._meets_constraint(constraint) is not False for constraint in constraints)
 
     def surely_accepts_task(self, constraints: Iterable[str]) -> bool:
         """Return whether the node takes new tasks, and is known to meet every constraint."""
-        return not self.unavailable and all(map(self._meets, constraints))
+        return not self.unavailable and all(map(self._meets_constraint, constraints))
 
-    def _meets(self, constraint: str) -> bool | None:
+    def _meets_constraint(self, constraint: str) -> bool | None:
         """Return whether the node meets a placement constraint; None if that is unknown."""
         match = _CONSTRAINT.fullmatch(constraint)
         if match is None:
             return None
         key, operator, wanted = match.groups()
-        value = self._attribute(key)
+        value = self._value_for_constraint_key(key)
         if value is None:
             return None  # a newer engine's key, or the address, which the guard hides
         if key.lower() != "node.ip":
@@ -78,14 +78,14 @@ class Node:
             return False
         return within == (operator == "==")
 
-    def _attribute(self, key: str) -> str | None:
+    def _value_for_constraint_key(self, key: str) -> str | None:
         for prefix in (_NODE_LABELS, _ENGINE_LABELS):
             if key.lower().startswith(prefix):  # only the label's own name is case-sensitive
                 return self.attributes.get(prefix + key[len(prefix) :], "")
         return self.attributes.get(key.lower())
 
 
-def _attributes(raw: Mapping[str, Any]) -> dict[str, str]:
+def _read_constraint_attributes(raw: Mapping[str, Any]) -> dict[str, str]:
     spec = raw.get("Spec") or {}
     description = raw.get("Description") or {}
     platform = description.get("Platform") or {}

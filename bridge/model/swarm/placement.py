@@ -73,15 +73,15 @@ def _unschedulable_for_paused_nodes(
     """
     used = {task.node for task in tasks if task.running}
     paused = [node for node in nodes if node.id in used and node.unavailable == "paused"]
-    return Unschedulable(why=_unavailable_message(paused), partly=True) if paused else None
+    return Unschedulable(why=_unavailable_nodes_message(paused), partly=True) if paused else None
 
 
 def _why_no_node_accepts_task(service: Service, nodes: Sequence[Node]) -> str | None:
     constraints = service.constraints or ()  # hidden ones could only exclude further nodes
     if not nodes or any(node.may_accept_task(constraints) for node in nodes):
         return None
-    if fitting := [node for node in nodes if node.may_meet(constraints)]:
-        return _unavailable_message(fitting)
+    if fitting := [node for node in nodes if node.may_meet_constraints(constraints)]:
+        return _unavailable_nodes_message(fitting)
     return f"{UNSATISFIED} on any node: {', '.join(constraints)}"
 
 
@@ -146,7 +146,7 @@ def paused_nodes_skipped_by_update(
     return {task.node for task in staying} - reached
 
 
-def _unavailable_message(nodes: Sequence[Node]) -> str:
+def _unavailable_nodes_message(nodes: Sequence[Node]) -> str:
     states = sorted(f"{node.name} is {node.unavailable}" for node in nodes)
     listed = ", ".join(states[:_MAX_NAMES_LISTED])
     if len(states) > _MAX_NAMES_LISTED:

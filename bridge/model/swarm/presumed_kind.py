@@ -37,10 +37,10 @@ def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
     if service.configured_kind is not None or service.is_job or service.looks_like_server:
         return False
     # A completed service may be a finished migration, which an update would run again.
-    return not service.completed or _was_up_until_its_rollout(service, swarm)
+    return not service.completed or _was_healthy_before_open_rollout(service, swarm)
 
 
-def _was_up_until_its_rollout(service: Service, swarm: SwarmView) -> bool:
+def _was_healthy_before_open_rollout(service: Service, swarm: SwarmView) -> bool:
     record = swarm.latest_rollout_record(service)
     if record is None or record.done or record.back or record.untried or record.unhealthy:
         return False
@@ -121,7 +121,7 @@ def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
     The task history is not enough, since deploys and scaling erase it.
     """
     record = swarm.latest_rollout_record(service)
-    if record and record.run and not record.is_closed:
+    if record and record.run and not record.is_done_and_cannot_reopen:
         return True  # it was of unknown kind when this rollout began
     in_spec = filter(None, map(swarm.version_by_id.get, service.secret_ids))
     return any(has_yet_to_confirm_version(service, version, swarm) for version in in_spec)
@@ -140,6 +140,6 @@ def has_yet_to_confirm_version(service: Service, version: SecretVersion, swarm: 
         if older.awaits_confirmation_from(service.name):
             return True
         own = older.records.get(service.id)
-        if older.is_rollout_complete or (own and own.is_closed and not own.skipped):
+        if older.is_rollout_complete or (own and own.is_done_and_cannot_reopen and not own.skipped):
             break  # a doubt would have been labelled on this version by now
     return False

@@ -120,7 +120,7 @@ def _latest_task_and_outcomes_per_slot(
     deploy, or if its latest task was stopped from outside.
     """
     for slot in history.slots:
-        tasks, outcomes = _tasks_and_outcomes(slot, task_ids)
+        tasks, outcomes = _tasks_of_deploy_with_outcomes(slot, task_ids)
         if not tasks:
             continue
         latest = tasks[-1]
@@ -131,7 +131,7 @@ def _latest_task_and_outcomes_per_slot(
         yield latest, outcomes
 
 
-def _tasks_and_outcomes(
+def _tasks_of_deploy_with_outcomes(
     slot: Slot, task_ids: Container[str]
 ) -> tuple[list[Task], list[TaskOutcome]]:
     """Return a slot's tasks that are in ``task_ids``, and how the finished ones have ended.
@@ -155,5 +155,5 @@ def _when_task_counts_as_stable(
         return inf
     seconds = history.service.monitor + _BEYOND_MONITOR
     if sum(outcome in FAILURE_OUTCOMES for outcome in outcomes) > 1:
-        seconds = max(seconds, history.seconds_until_task_is_steady)
+        seconds = max(seconds, history.seconds_to_count_as_staying_up)
     return task.seen + seconds

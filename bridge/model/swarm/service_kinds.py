@@ -10,7 +10,7 @@ from bridge.model.swarm.service import PresumedKind, Service
 from bridge.model.swarm.view import SwarmView
 
 
-def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
+def with_service_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
     """Return the view with each service's ``kind`` and ``on_finished_job`` settings filled in.
 
     The main fields that this sets are ``configured_kind``, ``presumed_kind`` and
@@ -18,11 +18,11 @@ def with_kinds(view: SwarmView, rollout: Rollout) -> SwarmView:
     """
     if rollout.guesses_workers and not (rollout.services or rollout.scales_finished_jobs):
         return view
-    services = tuple(_with_kind(service, rollout, view) for service in view.services)
+    services = tuple(_service_with_kind(service, rollout, view) for service in view.services)
     return view if services == view.services else replace(view, services=services)
 
 
-def _with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
+def _service_with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
     kind = rollout.kind_of(service.name)
     if kind is not None:
         service = replace(service, configured_kind=kind)
@@ -38,10 +38,10 @@ def _with_kind(service: Service, rollout: Rollout, view: SwarmView) -> Service:
 
     if any(task.was_unhealthy for task in view.tasks_by_service.get(service.id, ())):
         service = replace(service, looks_like_server=True)  # its image has the health check
-    return replace(service, scales_to_zero=_scales_to_zero(service, rollout))
+    return replace(service, scales_to_zero=_may_scale_finished_job_to_zero(service, rollout))
 
 
-def _scales_to_zero(job: Service, rollout: Rollout) -> bool:
+def _may_scale_finished_job_to_zero(job: Service, rollout: Rollout) -> bool:
     if job.always_restarts or not job.is_scalable:
         return False
     own_setting = rollout.scale_to_zero_override(job.name)

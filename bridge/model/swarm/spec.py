@@ -131,7 +131,11 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
     result: list[RawReference] = []
     for ref in references:
         if ref["SecretID"] in swap.replaces:
-            result += added if _target(ref) in swap.drops else [*added, _moved_reference(ref, swap)]
+            result += (
+                added
+                if _target_of_reference(ref) in swap.drops
+                else [*added, _reference_to_new_version(ref, swap)]
+            )
             added = []
         else:
             result.append(ref)
@@ -157,26 +161,28 @@ def _with_baseline_restored(
             result.append(remaining.pop(0))
         else:
             # The rollout added references, which renames none, or somebody else removed some.
-            same_target = [b for b in remaining if _target(b) == _target(ref)]
+            same_target = [
+                b for b in remaining if _target_of_reference(b) == _target_of_reference(ref)
+            ]
             result += same_target
             remaining = [b for b in remaining if b not in same_target]
     return result + remaining
 
 
-def _target(ref: RawReference) -> str:
+def _target_of_reference(ref: RawReference) -> str:
     return short_target(ref["File"]["Name"])
 
 
-def _moved_reference(ref: RawReference, swap: Swap) -> RawReference:
-    target = _target(ref)
+def _reference_to_new_version(ref: RawReference, swap: Swap) -> RawReference:
+    target = _target_of_reference(ref)
     file: RawReference = ref["File"]
     for edit in swap.edits:
         if edit.at == target:
-            file = edited_file(file, edit.file)
+            file = with_file_fields_applied(file, edit.file)
     return {**ref, **swap.secret_at_target(target), "File": file}
 
 
-def edited_file(file: RawReference, wanted: FileFields) -> dict[str, Any]:
+def with_file_fields_applied(file: RawReference, wanted: FileFields) -> dict[str, Any]:
     """Return a reference's ``File`` with the configured target, owner and mode applied."""
     edited = dict(file)
     # Keep another spelling of the same target, since even a no-op rename restarts tasks.
@@ -191,13 +197,15 @@ def edited_file(file: RawReference, wanted: FileFields) -> dict[str, Any]:
     return edited
 
 
-def new_file(wanted: FileFields, default_target: str) -> dict[str, Any]:
+def file_fields_for_new_reference(wanted: FileFields, default_target: str) -> dict[str, Any]:
     """Return the ``File`` of a new reference: the configured fields, or Docker's defaults."""
-    return edited_file({"Name": default_target, "UID": "0", "GID": "0", "Mode": 0o444}, wanted)
+    return with_file_fields_applied(
+        {"Name": default_target, "UID": "0", "GID": "0", "Mode": 0o444}, wanted
+    )
 
 
 def _new_reference(wanted: FileFields, swap: Swap) -> RawReference:
-    file = new_file(wanted, swap.secret)
+    file = file_fields_for_new_reference(wanted, swap.secret)
     return {"File": file, **swap.secret_at_target(file["Name"])}
 
 
@@ -210,5 +218,7 @@ def parallelism_of(update_config: RawReference) -> int:
 
 
 # Former names, which are released.
+edited_file = with_file_fields_applied
+new_file = file_fields_for_new_reference
 swapped = spec_with_swaps
 moved = references_after_swap

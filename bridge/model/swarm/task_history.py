@@ -203,7 +203,7 @@ class Slot:
                 return False
         return True
 
-    def last_created_without(self, secret_ids: frozenset[str]) -> float:
+    def last_task_without_secrets_created_at(self, secret_ids: frozenset[str]) -> float:
         """Return the creation time of the slot's newest task that lacks any of these secrets.
 
         The result is 0 if every task has them all.
@@ -365,7 +365,7 @@ class TaskHistory:
             )
             if failures and service.update is None:
                 # A later write has cleared the update's time, but a task on other secrets dates it.
-                updated_at = slot.last_created_without(service.secret_ids)
+                updated_at = slot.last_task_without_secrets_created_at(service.secret_ids)
                 failures = [task for task in failures if task.created >= updated_at]
             if len(failures) > 1:
                 loops.append(failures)
@@ -449,13 +449,13 @@ class TaskHistory:
     # --- does it recover by itself? --------------------------------------------------------------
 
     @property
-    def seconds_until_task_is_steady(self) -> float:
+    def seconds_to_count_as_staying_up(self) -> float:
         """Seconds for which a task must run to count as staying up."""
         return max(RECOVERY_PERIOD, min(self.service.unhealthy_after, RECENT_FAILURE_SECONDS))
 
-    def steady_tasks(self, now: float) -> list[Task]:
+    def tasks_that_have_stayed_up(self, now: float) -> list[Task]:
         """Return the tasks that have run for long enough to count as staying up, on any version."""
-        since = now - self.seconds_until_task_is_steady
+        since = now - self.seconds_to_count_as_staying_up
         return [t for t in self.tasks if t.running and not t.lost and t.seen <= since]
 
     def is_down(self) -> bool:
@@ -465,9 +465,13 @@ class TaskHistory:
         if any(task.running and not task.lost for task in self.tasks):
             return False
         has_failed = any(
-            slot.has_unrecovered_failure(self.seconds_until_task_is_steady) for slot in self.slots
+            slot.has_unrecovered_failure(self.seconds_to_count_as_staying_up) for slot in self.slots
         )
-        return has_failed or self.has_swarm_given_up() or self._was_restarted_only_by_update()
+        return (
+            has_failed
+            or self.has_swarm_stopped_restarting()
+            or self._was_restarted_only_by_update()
+        )
 
     def _was_restarted_only_by_update(self) -> bool:
         """Return whether a server exited with 0, and stayed down until an update replaced it.
@@ -493,7 +497,7 @@ class TaskHistory:
                 return True
         return False
 
-    def has_swarm_given_up(self) -> bool:
+    def has_swarm_stopped_restarting(self) -> bool:
         """Return whether Swarm has stopped restarting a slot's task, as after ``max_attempts``."""
         service = self.service
         if (
@@ -538,7 +542,7 @@ class TaskHistory:
         """
         if (
             self.service.runs_to_completion
-            or self.steady_tasks(now)
+            or self.tasks_that_have_stayed_up(now)
             or not self.is_failing_slot_awaiting_next_task(now)
         ):
             return False
@@ -590,7 +594,7 @@ class TaskHistory:
                     FAILURE_OUTCOMES, after=now - RECOVERY_PERIOD, having=[version_id]
                 )
 
-    def keeps_exiting_on(self, version_id: str, now: float) -> bool:
+    def keeps_exiting_with_0_on_version(self, version_id: str, now: float) -> bool:
         """Return whether a service that used to stay up now exits with 0 repeatedly on a version.
 
         This applies only to a service that is merely guessed to be a server, so the exits may or
@@ -692,7 +696,9 @@ class TaskHistory:
         service = self.service
         if service.update_would_rerun or not service.desired_tasks:
             return False
-        running = sum(task.running for task in _reachable_tasks_on(version_id, self.tasks))
+        running = sum(
+            task.running for task in _tasks_with_version_on_working_nodes(version_id, self.tasks)
+        )
         for slot in self.slots:
             crashes = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since, having=[version_id])
             if len(crashes) > 1 and now - crashes[-2].seen < RECENT_FAILURE_SECONDS:
@@ -700,12 +706,12 @@ class TaskHistory:
             if crashes and running < service.desired_tasks:
                 # One crash counts if no task has replaced it. Not if no node accepts the
                 # replacement: it would not be placed with another version either.
-                successors = _reachable_tasks_on(version_id, slot.tasks)
+                successors = _tasks_with_version_on_working_nodes(version_id, slot.tasks)
                 if not any(task.running or task.unplaced for task in successors):
                     return True
         return False
 
-    def exits_on(self, version_id: str, since: float) -> Iterator[Task]:
+    def tasks_that_exited_on_version(self, version_id: str, since: float) -> Iterator[Task]:
         """Yield this version's tasks that exited by themselves after ``since``, with any code."""
         exited = self.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version_id])
         return (task for task in exited if not task.lost)
@@ -725,7 +731,7 @@ class TaskHistory:
         )
 
 
-def _reachable_tasks_on(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
+def _tasks_with_version_on_working_nodes(version_id: str, tasks: Iterable[Task]) -> Iterator[Task]:
     """Yield the tasks that have this version, except those on a node that is down."""
     return (task for task in tasks if version_id in task.secret_ids and not task.lost)
 

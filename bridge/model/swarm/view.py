@@ -14,8 +14,8 @@ from typing import TypeVar
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import (
     belongs_to_other_entry,
-    entry_names_by_hand_made_name,
-    match_name,
+    match_hand_made_name,
+    secret_names_by_hand_made_name,
     wildcard_adopt_names,
 )
 from bridge.model.stored.alias import Alias
@@ -256,7 +256,7 @@ class SwarmView:
         request = self.pending_request(RequestCommand.ADOPT, name)
         return frozenset(each.secret_id for each in request.adopts) if request else frozenset()
 
-    def has_lost_state(self, instance: str) -> bool:
+    def has_lost_state_config(self, instance: str) -> bool:
         """Return whether the state config is missing, although the instance has versions."""
         return not self.has_state and any(version.instance == instance for version in self.versions)
 
@@ -356,18 +356,20 @@ class SwarmView:
             for stray in self.files_without_a_version
             if stray.labels.get(INSTANCE) == instance
         )
-        return [s for s in own if self.may_remove(s.id) and s.id not in self.needed_ids]
+        return [s for s in own if self.may_remove_file(s.id) and s.id not in self.needed_secret_ids]
 
     litter = removable_files_without_a_version  # released name
 
-    def may_remove(self, file_id: str) -> bool:
+    def may_remove_file(self, file_id: str) -> bool:
         """Return whether the Docker secret of one of a version's files may be removed.
 
         It may if this read is complete, and no spec, unfinished task or rollout record names it
         (I1). The answer relies on ``needed_files``, which is not filled in for every view. To ask
-        about a whole version, use ``needed_ids``.
+        about a whole version, use ``needed_secret_ids``.
         """
         return not (self.may_miss_references or file_id in self.needed_files)
+
+    may_remove = may_remove_file  # released name
 
     def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret that prevents creating one with this name; None if it is free.
@@ -409,7 +411,7 @@ class SwarmView:
         """Return why an update of a service cannot be scheduled; None unless that is certain."""
         return why_unschedulable(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
 
-    def is_unplaced(self, service: Service) -> bool:
+    def has_no_node_for(self, service: Service) -> bool:
         """Return whether a service has no task on a working node, and no node accepts its tasks."""
         no_node = self.why_unschedulable(service)
         return no_node is not None and no_node.unplaced
@@ -481,15 +483,15 @@ class SwarmView:
 
     def latest_rollout_record(self, service: Service) -> RollRecord | None:
         """Return the record of the latest rollout that replaced a service's tasks."""
-        return self._latest_records.get(service.id)
+        return self._latest_rollout_record_by_service.get(service.id)
 
     latest_record = latest_rollout_record  # released name
 
     @cached_property
-    def _latest_records(self) -> Mapping[str, RollRecord | None]:
-        return {service.id: self._find_latest_record(service) for service in self.services}
+    def _latest_rollout_record_by_service(self) -> Mapping[str, RollRecord | None]:
+        return {service.id: self._find_latest_rollout_record(service) for service in self.services}
 
-    def _find_latest_record(self, service: Service) -> RollRecord | None:
+    def _find_latest_rollout_record(self, service: Service) -> RollRecord | None:
         records = []
         for in_spec in filter(None, map(self.version_by_id.get, service.secret_ids)):
             for version in self.versions_of(in_spec.instance, in_spec.secret):
@@ -566,7 +568,7 @@ class SwarmView:
             by_name if wildcard_adopt_names(secret) else (secret.name, *secret.hand_made_base_names)
         )
         candidates = self.hand_made_secrets_named(names)
-        return tuple(each for each in candidates if match_name(secret, each.name))
+        return tuple(each for each in candidates if match_hand_made_name(secret, each.name))
 
     def hand_made_secrets_named(self, names: Iterable[str]) -> list[DockerSecret]:
         """Return the hand-made Docker secrets called ``name`` or ``name_vN``, for any of the names.
@@ -582,15 +584,17 @@ class SwarmView:
             (name, secret)
             for secret in self.secrets
             if secret.id not in self.version_by_id
-            if secret.id in self.used_ids or secret.id in self.alias_by_id
+            if secret.id in self.used_secret_ids or secret.id in self.alias_by_id
             if not self.is_managed(secret.id)
             for name in hand_made_base_names(secret.name)
         )
 
     @cached_property
-    def aliased_ids(self) -> frozenset[str]:
+    def version_ids_held_by_aliases(self) -> frozenset[str]:
         """Ids of the versions that an alias holds. Any deploy may give them to a service."""
         return frozenset(filter(None, (alias.version_id for alias in self.alias_by_id.values())))
+
+    aliased_ids = property(lambda self: self.version_ids_held_by_aliases)  # released name
 
     @cached_property
     def services_by_alias(self) -> Mapping[str, tuple[Service, ...]]:
@@ -604,16 +608,20 @@ class SwarmView:
     # --- users of a Docker secret ----------------------------------------------------------------
 
     @cached_property
-    def used_ids(self) -> frozenset[str]:
+    def used_secret_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a Spec, an unfinished task or an alias refers to.
 
         A task on a node that is down may come back, so it counts too. If the bridge could not parse
         a service, task or Docker secret, all versions count as used, since it may refer to any.
         """
         used = set(self.version_by_id) if self.has_unparsed_objects else set[str]()
-        used.update(self.aliased_ids, *(service.secret_ids for service in self.services))
+        used.update(
+            self.version_ids_held_by_aliases, *(service.secret_ids for service in self.services)
+        )
         used.update(*{task.secret_ids for task in self.tasks if task.unfinished})
         return frozenset(used)
+
+    used_ids = property(lambda self: self.used_secret_ids)  # released name
 
     def is_used(self, secret_id: str, absent: Collection[str]) -> bool:
         """Return whether a Spec, an unfinished task or an alias refers to a Docker secret.
@@ -624,7 +632,7 @@ class SwarmView:
         Args:
             absent: Ids of tasks to ignore as long as their nodes are down.
         """
-        if secret_id in self.aliased_ids:
+        if secret_id in self.version_ids_held_by_aliases:
             return True
         unsure = self.may_miss_references
         if secret_id in self.services_by_secret or (unsure and secret_id in self.version_by_id):
@@ -672,7 +680,7 @@ class SwarmView:
 
         Several secrets may share a path, and each then has its own Docker secret for a version.
         """
-        ids = self.used_ids | self.rollback_target_ids
+        ids = self.used_secret_ids | self.rollback_target_ids
         identities = {self._vault_version_kept_in_use(v) for v in self.versions if v.id in ids}
         for newest, *older in self._versions_by_name.values():
             if newest.asides:  # quarantined, so services are about to roll back
@@ -725,7 +733,7 @@ class SwarmView:
         return frozenset(version.identity for version in self.versions if version.unused)
 
     @cached_property
-    def needed_ids(self) -> frozenset[str]:
+    def needed_secret_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that must not be removed, because they are still needed (I1).
 
         A Docker secret is needed in any of these cases:
@@ -738,7 +746,9 @@ class SwarmView:
         """
         previous = (service.previous for service in self.services if service.previous)
         recorded = self.baseline_ids.union(*self._baselines_of_taskless_rollouts())
-        return self.used_ids.union(recorded, self.standing_in, *previous)
+        return self.used_secret_ids.union(recorded, self.standing_in, *previous)
+
+    needed_ids = property(lambda self: self.needed_secret_ids)  # released name
 
     def _baselines_of_taskless_rollouts(self) -> Iterator[frozenset[str]]:
         for version in self.versions:
@@ -796,7 +806,7 @@ class SwarmView:
     of_static_role = versions_of_static_role  # released name
 
     @cached_property
-    def live_ids(self) -> frozenset[str]:
+    def secret_ids_of_live_tasks(self) -> frozenset[str]:
         """Ids of the Docker secrets of all tasks that are pending, starting or running.
 
         A task does not count if Swarm wants it stopped and its node is down, since its exit will
@@ -810,8 +820,10 @@ class SwarmView:
             }
         )
 
+    live_ids = property(lambda self: self.secret_ids_of_live_tasks)  # released name
+
     @cached_property
-    def running_ids(self) -> frozenset[str]:
+    def secret_ids_of_running_tasks(self) -> frozenset[str]:
         """Ids of the Docker secrets of all running tasks, even of tasks that are being stopped.
 
         A task does not count if Swarm wants it stopped and its node is down.
@@ -822,6 +834,8 @@ class SwarmView:
             if task.state == "running" and not task.is_stranded_on_lost_node
         )
         return frozenset().union(*{task.secret_ids for task in running})
+
+    running_ids = property(lambda self: self.secret_ids_of_running_tasks)  # released name
 
     @cached_property
     def lost_tasks(self) -> frozenset[str]:
@@ -837,7 +851,7 @@ def group_by_key(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
     return {key: tuple(values) for key, values in groups.items()}
 
 
-def hand_made_in_use(
+def hand_made_secrets_in_use(
     secrets: Iterable[DesiredSecret], swarm: SwarmView
 ) -> Mapping[str, tuple[DockerSecret, ...]]:
     """Return the hand-made Docker secrets that are in use or are aliases, by secret name.
@@ -851,7 +865,7 @@ def hand_made_in_use(
         for secret in secrets
         if (docker_secrets := swarm.hand_made_versions(secret))
     ]
-    owners = entry_names_by_hand_made_name(secrets) if matches else {}
+    owners = secret_names_by_hand_made_name(secrets) if matches else {}
     by_name = {}
     for secret, docker_secrets in matches:
         if own := tuple(
@@ -862,5 +876,6 @@ def hand_made_in_use(
 
 
 # Former names, which are released.
+hand_made_in_use = hand_made_secrets_in_use
 grouped = group_by_key
 Unread = UnparsedObject

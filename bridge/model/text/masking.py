@@ -64,14 +64,14 @@ def mask_engine_text(text: str) -> str:
 def _masked_engine_error(start: re.Match[str], error: str) -> str:
     if start["other"]:
         return f"{start['other']} (masked)"
-    details = f"({_template_error(error)}; the rest is masked, since it quotes content)"
+    details = f"({_describe_go_template_error(error)}; the rest is masked, since it quotes content)"
     if start["spec"]:
         return f"{start['spec']} {details}"
     subject = start["payload"] or "failed to expand a template"
     return f"{subject} {details}: {_TEMPLATE_REMEDY}"
 
 
-def _template_error(error: str) -> str:
+def _describe_go_template_error(error: str) -> str:
     position = _POSITION.search(error)
     if position is None:
         return "an error in the template"
@@ -120,10 +120,12 @@ def mask_statement(text: str) -> str:
     so is each word that looks like a generated password. Error codes and addresses are kept.
     """
     text = _QUOTED.sub(f'"{MASK}"', text)
-    return " ".join(MASK if _looks_generated(word) else word for word in text.split(" "))
+    return " ".join(
+        MASK if _looks_like_generated_password(word) else word for word in text.split(" ")
+    )
 
 
-def _looks_generated(word: str) -> bool:
+def _looks_like_generated_password(word: str) -> bool:
     if _ADDRESS_OR_CODE.fullmatch(word):
         return False
     if any(_matches_all_patterns(run, "[A-Za-z]", r"\d") for run in _TOKEN_LIKE_TEXT.findall(word)):

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from bridge.errors import PARSE_ERRORS
-from bridge.model.versions.source import Identity, Source, source_from
+from bridge.model.versions.source import Identity, Source, source_from_label
 
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
@@ -117,7 +117,7 @@ def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
         )
 
 
-def read_by_name(
+def read_labels_with_prefix(
     labels: Mapping[str, str], prefix: str, read: Callable[[str], _T | None]
 ) -> dict[str, _T]:
     """Parse each label that starts with ``prefix``; return the results by the rest of its name.
@@ -146,10 +146,10 @@ def read_source(text: str) -> Source:
         KeyError, ValueError, TypeError: The label is damaged, or its kind of source is unknown.
     """
     label: dict[str, Any] = json.loads(text)
-    return source_from(label)
+    return source_from_label(label)
 
 
-def labels_of(instance: str, name: str, identity: Identity) -> dict[str, str]:
+def identity_labels(instance: str, name: str, identity: Identity) -> dict[str, str]:
     """Return the labels that say which instance, secret and version a new Docker secret holds."""
     return {
         INSTANCE: instance,
@@ -189,7 +189,7 @@ def origin_of(labels: Mapping[str, str]) -> VersionOrigin | None:
         return None
 
 
-def labels_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
+def label_names_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
     """Return the names of a version's labels that concern one service each, by service id.
 
     Quarantines and rollout records are examples. Damaged labels count too.
@@ -218,5 +218,8 @@ _BY_SERVICE = (
 
 
 # Former names, which are released.
+read_by_name = read_labels_with_prefix
+labels_of = identity_labels
+labels_by_service = label_names_by_service
 must_know_layout = require_known_layout
 Origin = VersionOrigin

@@ -38,7 +38,7 @@ def is_valid_alias(name: str) -> bool:
     )
 
 
-def name_of_file(secret: str, file: str) -> str:
+def docker_base_name_of_file(secret: str, file: str) -> str:
     """Return the Docker secret name of one of a secret's files, without ``_vN``.
 
     ``file`` is empty for a secret without ``files``.
@@ -86,7 +86,7 @@ def short_digest_suffix(*parts: str) -> str:
     return b32encode(digest).decode().lower()[:_SUFFIX_LENGTH]
 
 
-def is_hand_made(name: str, docker_name: str) -> bool:
+def is_named_like_hand_made_version(name: str, docker_name: str) -> bool:
     """Return whether a Docker secret is called ``name`` or ``name_vN``, as in manual rotation."""
     return name in hand_made_base_names(docker_name)
 
@@ -128,6 +128,8 @@ def rotation_name(instance: str, secret: str, identity: Identity) -> str:
 
 
 # Former names, which are released.
+name_of_file = docker_base_name_of_file
+is_hand_made = is_named_like_hand_made_version
 suffix_of = short_digest_suffix
 names_of = candidate_docker_names
 names_by_hand = hand_made_base_names

@@ -340,7 +340,7 @@ def source_type(key: str) -> type[Source] | None:
     return next((kind for kind in _KINDS if getattr(kind, "key", None) == key), None)
 
 
-def source_from(label: Mapping[str, Any]) -> Source:
+def source_from_label(label: Mapping[str, Any]) -> Source:
     """Return the source that a label describes.
 
     Raises:
@@ -413,6 +413,7 @@ def hand_made_identity(source: Source, created: float) -> Identity:
 
 
 # Former names, which are released.
+source_from = source_from_label
 Ending = InvalidatedBy
 ONE_LIFE = ROLE_PATH_CREATED
 made_by_hand = hand_made_identity

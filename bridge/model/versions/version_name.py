@@ -54,7 +54,7 @@ class VersionName:
         return str(self) if self.docker_name else f"{word} {self.number}".lstrip()
 
 
-def name_version(
+def display_name_of_version(
     secret: str,
     number: int,
     docker_name: str,

@@ -3,8 +3,8 @@
 The engine sends an event for each change of a service, a Docker secret, a config or a node, but not
 of a task. So between two full reads the bridge reads only objects that an event named, and services
 whose tasks are being replaced. In an idle swarm that is nothing. A recently rotated service may
-still crash on its new value, so its tasks are read every ``RECENT`` seconds (I16). So are those of
-a service in a crash loop that awaits a new value.
+still crash on its new value, so its tasks are read every ``FAILURE_POLL_SECONDS`` seconds (I16). So
+are those of a service in a crash loop that awaits a new value.
 
 Events are only hints: the engine forgets them when it restarts, and may lose some when the managers
 elect another leader. So the whole swarm is read again
@@ -32,7 +32,7 @@ from typing import Any
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.task_history import ExitExpectation, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -42,7 +42,7 @@ from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
 FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
 
-RECENT, RECENT_AT_MOST = 3.0, 15.0
+FAILURE_POLL_SECONDS, MAX_FAILURE_POLL_SECONDS = 3.0, 15.0
 """Seconds between reads of services that may fail soon.
 
 The first applies per ``MAX_SERVICES_READ_BY_ID`` services, and the second is the maximum.
@@ -53,7 +53,7 @@ MAX_SECRETS_READ_BY_ID = 10
 """Objects that are always requested by their ids: services in one request, Docker secrets in one
 each."""
 
-SHARE_OF_SERVICES, SHARE_OF_SECRETS = 1 / 4, 1 / 10
+MAX_SHARE_OF_SERVICES_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID = 1 / 4, 1 / 10
 """In a large swarm, the shares of all objects above which listing everything is cheaper."""
 
 Event = Mapping[str, Any]
@@ -80,9 +80,11 @@ class SwarmObservation:
     rollout: Rollout = field(default_factory=Rollout, kw_only=True)
 
     @cached_property
-    def by_version(self) -> SwarmView:
+    def view_with_version_ids_and_kinds(self) -> SwarmView:
         """The view that decisions are made on."""
-        return with_kinds(with_version_ids(self.view), self.rollout)
+        return with_service_kinds(with_version_ids(self.view), self.rollout)
+
+    by_version = property(lambda self: self.view_with_version_ids_and_kinds)  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -132,8 +134,12 @@ class _OutdatedObjects:
 
     def prefer_full_read_if_cheaper(self, view: SwarmView) -> None:
         """Invalidate everything instead, if a full read of this swarm is cheaper."""
-        most_services = max(MAX_SERVICES_READ_BY_ID, SHARE_OF_SERVICES * len(view.services))
-        most_secrets = max(MAX_SECRETS_READ_BY_ID, SHARE_OF_SECRETS * len(view.secrets))
+        most_services = max(
+            MAX_SERVICES_READ_BY_ID, MAX_SHARE_OF_SERVICES_READ_BY_ID * len(view.services)
+        )
+        most_secrets = max(
+            MAX_SECRETS_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID * len(view.secrets)
+        )
         if (
             self.everything
             or len(self.services) > most_services
@@ -203,7 +209,7 @@ class SwarmCache:
         if not self._recent:
             return inf
         batches = ceil(len(self._recent) / MAX_SERVICES_READ_BY_ID)
-        return self._recent_at + min(RECENT * batches, RECENT_AT_MOST)
+        return self._recent_at + min(FAILURE_POLL_SECONDS * batches, MAX_FAILURE_POLL_SECONDS)
 
     due = next_poll_at  # released name
 
@@ -309,10 +315,12 @@ def services_to_poll(view: SwarmView, instance: str) -> frozenset[str]:
             _referenced_secret_ids(service, view.tasks_by_service.get(service.id, ()))
         )
     }
-    return frozenset(rolled | proving | unsettled | _services_awaiting_a_try(view, instance))
+    return frozenset(
+        rolled | proving | unsettled | _services_awaiting_retry_for_verdict(view, instance)
+    )
 
 
-def _services_awaiting_a_try(view: SwarmView, instance: str) -> set[str]:
+def _services_awaiting_retry_for_verdict(view: SwarmView, instance: str) -> set[str]:
     """Return the ids of the services whose next try is due within seconds of a task's failure."""
     ids: set[str] = set()
     for version in view.versions:

@@ -9,14 +9,14 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.links import Key, LinkIndex
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.view import SwarmView
 
 _NOTHING = SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
 
 
 class ViewWithVersionsAndKinds:
-    """``with_version_ids`` and ``with_kinds`` of the latest read.
+    """``with_version_ids`` and ``with_service_kinds`` of the latest read.
 
     Attributes:
         view: The result. Objects that no change has touched are those of the previous one.
@@ -43,10 +43,10 @@ class ViewWithVersionsAndKinds:
             changed.update(self._links.everything().keys)  # it may refer to any of them
         # A service is derived from its own secrets alone, so none that is unchanged links others.
         group = self._links.group_of(changed, at_rest=lambda _: True)
-        part = with_kinds(with_version_ids(group.view_of(read)), rollout)
+        part = with_service_kinds(with_version_ids(group.view_of(read)), rollout)
         if in_doubt := (self.view.standing_in_files & group.shared) - part.standing_in_files:
             group |= self._links.group_of(in_doubt)  # only their other services can tell
-            part = with_kinds(with_version_ids(group.view_of(read)), rollout)
+            part = with_service_kinds(with_version_ids(group.view_of(read)), rollout)
         ids = group.ids
         # A Docker secret that a service stops needing counts as changed, so it is not shared.
         whole = ids - group.shared

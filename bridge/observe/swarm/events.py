@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
-from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.reporting.events import Event as Told
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
@@ -25,7 +25,7 @@ Event = Mapping[str, Any]
 def is_leader_lease_event(event: Event, instance: str) -> bool:
     """Return whether an event is a write of the leader's lease."""
     attributes = (event.get("Actor") or {}).get("Attributes") or {}
-    name = lease_config_name(instance)
+    name = leader_lease_config_name(instance)
     return event.get("Type") == "config" and attributes.get("name") == name
 
 

@@ -47,7 +47,11 @@ from bridge.model.swarm.finished_tasks import (
     with_finish_times_corrected,
     with_global_task_counts,
 )
-from bridge.model.swarm.health_check import probe_interval, start_period, time_to_fail
+from bridge.model.swarm.health_check import (
+    probe_interval,
+    seconds_until_health_check_fails,
+    start_period,
+)
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_lost_in_reboot, task_ids_lost_in_reboot
 from bridge.model.swarm.service import (
@@ -69,7 +73,7 @@ from bridge.model.versions.labels import (
     REFUSED_WRITE,
     WOKEN,
     NewerLayout,
-    read_by_name,
+    read_labels_with_prefix,
     require_known_layout,
 )
 from bridge.model.versions.names import state_config_name
@@ -106,7 +110,7 @@ def read_swarm_view(
         observation = observe_whole_swarm(swarm, instance, now)
         if not observation.view.is_inconsistent:
             break
-    return replace(observation, rollout=rollout or Rollout()).by_version
+    return replace(observation, rollout=rollout or Rollout()).view_with_version_ids_and_kinds
 
 
 def observe_whole_swarm(
@@ -150,7 +154,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
     )
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
     nodes_written = dict(_parse_each("node", raw_nodes, _node_id_and_update_time)[0])
-    tasks = _mark_rebooted_tasks(tasks, task_ids_lost_in_reboot(tasks))
+    tasks = _mark_tasks_lost_in_reboot(tasks, task_ids_lost_in_reboot(tasks))
     all_nodes = _parse_nodes_if_all_valid(raw_nodes)
     tasks = _mark_tasks_on_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
     raw_secrets = swarm.secrets()
@@ -247,13 +251,15 @@ def _refresh_services(
         raws += listed
         raw_tasks += swarm.tasks([_interned_string(raw["ID"]) for raw in listed]) if listed else []
         after.update(map(_id_and_index, swarm.services(batch)))
-    if after.keys() != set(ids) or _has_any_index_decreased(after, observation.indexes):
+    if after.keys() != set(ids) or _has_any_version_index_decreased(after, observation.indexes):
         return None
     tasks = [_parse_task(raw, observation.down, observation.known) for raw in raw_tasks]
     judged = _tasks_possibly_lost_in_reboot(observation.view, ids)
     if any(may_be_lost_in_reboot(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
-    tasks = _mark_rebooted_tasks(tasks, {task.id for task in judged.values() if task.rebooted})
+    tasks = _mark_tasks_lost_in_reboot(
+        tasks, {task.id for task in judged.values() if task.rebooted}
+    )
     tasks = _mark_tasks_on_paused_nodes(
         with_finish_times_corrected(tasks), observation.view.all_nodes
     )
@@ -280,7 +286,7 @@ def _refresh_secrets(
     """Read some Docker secrets again, and drop those that no longer exist."""
     raws = [raw for raw in (_secret_or_none(swarm, secret_id) for secret_id in sorted(ids)) if raw]
     after = dict(map(_id_and_index, raws))
-    if _has_any_index_decreased(after, observation.indexes):
+    if _has_any_version_index_decreased(after, observation.indexes):
         return None
     secrets, indexes = dict(observation.view.secret_by_id), dict(observation.indexes)
     for removed_id in set(ids) - after.keys():
@@ -333,7 +339,7 @@ def _with_secrets_and_removed_versions(
     return view.with_secrets(secrets)
 
 
-def _has_any_index_decreased(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
+def _has_any_version_index_decreased(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
     return any(index < before.get(key, 0) for key, index in after.items())
 
 
@@ -359,20 +365,20 @@ def _with_refreshed_services(
 
 def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
     """Return the parts of a view that come from the state config."""
-    labels = _state_labels(config)
+    labels = _state_config_labels(config)
     state = labels or {}
     return {
         "has_state": labels is not None,
-        "verdicts": read_by_name(state, REFUSED, ContentVerdict.read),
+        "verdicts": read_labels_with_prefix(state, REFUSED, ContentVerdict.read),
         "wishes": read_operator_requests(state),
         "pauses": read_pauses(state),
         "resumed": read_pauses(state, RESUMED),
         "approvals": read_approvals(state),
-        "refusals": read_by_name(state, REFUSED_WRITE, RefusedWrite.read),
+        "refusals": read_labels_with_prefix(state, REFUSED_WRITE, RefusedWrite.read),
         "fields": read_file_fields_requests(state),
         "copies": label_copies_in_state_config(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
-        "reads": read_by_name(state, READ, VaultRead.read),
+        "reads": read_labels_with_prefix(state, READ, VaultRead.read),
         "audit": AuditHead.read(state[AUDIT]) if AUDIT in state else None,
     }
 
@@ -434,7 +440,7 @@ def _version_index(raw: Json) -> int:
     return index
 
 
-def _state_labels(config: Json | None) -> Mapping[str, str] | None:
+def _state_config_labels(config: Json | None) -> Mapping[str, str] | None:
     """Read the state config's labels; None if it is gone or damaged, which has the same effect."""
     if config is None:
         return None
@@ -467,7 +473,7 @@ def _node_id_and_update_time(raw: Json) -> tuple[str, float]:
     return _interned_string(raw["ID"]), _parse_epoch_seconds(raw.get("UpdatedAt"))
 
 
-def _mark_rebooted_tasks(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
+def _mark_tasks_lost_in_reboot(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
     return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
 
 
@@ -547,11 +553,11 @@ def _parse_service(raw: Json) -> Service | None:
         setup=intern(service_settings_hash(spec)),
         stack=labels.get(STACK_LABEL, ""),
         asks=secret_request_labels(labels),
-        may_complete=restart == "on-failure" and not _is_server(spec),
+        may_complete=restart == "on-failure" and not _has_health_check_or_published_port(spec),
         restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
         always_restarts=_restarts_after_exit_code_zero(spec, restart),
-        looks_like_server=_is_server(spec),
-        unhealthy_after=time_to_fail(spec["TaskTemplate"]["ContainerSpec"]),
+        looks_like_server=_has_health_check_or_published_port(spec),
+        unhealthy_after=seconds_until_health_check_fails(spec["TaskTemplate"]["ContainerSpec"]),
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
@@ -562,11 +568,11 @@ def _parse_service(raw: Json) -> Service | None:
         was_ever_forced=_may_have_been_force_updated(spec),
         last_write_forced=_was_last_update_forced(spec, previous),
         started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
-        constraints=_constraints(spec["TaskTemplate"]),
+        constraints=_parse_placement_constraints(spec["TaskTemplate"]),
     )
 
 
-def _constraints(template: Json) -> tuple[str, ...] | None:
+def _parse_placement_constraints(template: Json) -> tuple[str, ...] | None:
     if TEMPLATE_HASH_KEY in template and "Placement" not in template:
         return None  # the guards up to 0.3.0 hide it
     return tuple(map(_interned_string, (template.get("Placement") or {}).get("Constraints") or ()))
@@ -603,13 +609,13 @@ def _restarts_after_exit_code_zero(spec: Json, condition: str | None) -> bool:
     return _service_mode(spec) != ServiceMode.JOB and condition not in ("none", "on-failure")
 
 
-def _is_server(spec: Json) -> bool:
+def _has_health_check_or_published_port(spec: Json) -> bool:
     """Return whether a service has a health check or publishes a port.
 
     A server may exit with 0 too, when the engine stops it for being unhealthy. It is then down, not
     completed.
     """
-    has_check = time_to_fail(spec["TaskTemplate"]["ContainerSpec"]) > 0
+    has_check = seconds_until_health_check_fails(spec["TaskTemplate"]["ContainerSpec"]) > 0
     return has_check or bool((spec.get("EndpointSpec") or {}).get("Ports"))
 
 

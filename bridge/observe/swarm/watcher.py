@@ -16,7 +16,7 @@ from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
 
-SHARED_FOR, SHARED_AT_MOST = 3.0, 1.0
+FULL_READ_REUSE_FACTOR, MAX_FULL_READ_REUSE_SECONDS = 3.0, 1.0
 """How long a full read serves further writes: as a multiple of its duration, and in seconds."""
 
 
@@ -50,7 +50,7 @@ class SwarmWatcher:
     @property
     def has_fresh_full_read(self) -> bool:
         """Whether a full read has ended so recently that another one would hardly be newer."""
-        shared_for = min(SHARED_FOR * self.full_read_took, SHARED_AT_MOST)
+        shared_for = min(FULL_READ_REUSE_FACTOR * self.full_read_took, MAX_FULL_READ_REUSE_SECONDS)
         return self._clock.boot() < self._full_read_ended + shared_for
 
     def read_changes(self) -> SwarmView:
@@ -60,7 +60,7 @@ class SwarmWatcher:
             SwarmUnreachable: The swarm gives no usable answer.
         """
         partial_read = self.cache.begin_read(self._clock.boot())
-        observation = self._read_partially(*partial_read) if partial_read else None
+        observation = self._try_to_refresh_objects(*partial_read) if partial_read else None
         if observation is None:
             return self.read_all()
         self.cache.store(observation)
@@ -115,7 +115,7 @@ class SwarmWatcher:
 
     look_at_all = read_all  # released name
 
-    def _read_partially(
+    def _try_to_refresh_objects(
         self, observation: SwarmObservation, refresh: ObjectsToRefresh
     ) -> SwarmObservation | None:
         """Read some objects again; return None if a full read is needed."""

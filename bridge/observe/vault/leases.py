@@ -76,17 +76,19 @@ class LeaseLookups:
         Args:
             between: Called before each look-up, since many of them take a long time.
         """
-        self.forget(self._ids_with_task_failure_since_lookup(swarm, clock()))
+        self.forget(self._generation_ids_with_task_failure_since_lookup(swarm, clock()))
         earlier = self._views
         self._look_up_generations(swarm, vault, clock, between)
-        if companions := self._ids_sharing_service_with_lost_lease(earlier, swarm):
+        if companions := self._generation_ids_sharing_service_with_lost_lease(earlier, swarm):
             # Leases are often lost together, and a service needs all of them in one update (I17).
             self.forget(companions)
             self._look_up_generations(swarm, vault, clock, between)
 
     look = look_up_missing  # released name
 
-    def _ids_with_task_failure_since_lookup(self, swarm: SwarmView, now: float) -> set[str]:
+    def _generation_ids_with_task_failure_since_lookup(
+        self, swarm: SwarmView, now: float
+    ) -> set[str]:
         """Return the generations with which a task has failed in a rollout, after their lookup.
 
         The verdict on that rollout must not blame its version for a lease that was lost meanwhile.
@@ -102,7 +104,7 @@ class LeaseLookups:
                         outdated.add(secret_id)
         return outdated
 
-    def _ids_sharing_service_with_lost_lease(
+    def _generation_ids_sharing_service_with_lost_lease(
         self, earlier: Mapping[str, GenerationView], swarm: SwarmView
     ) -> set[str]:
         """Return the generations with an older answer that share a service with a lost one."""
@@ -129,7 +131,7 @@ class LeaseLookups:
         down = Unknown(outage.reason, outage.message) if outage else None
         previous, self._views, failures = self._views, {}, 0
         for version in swarm.versions:
-            if version.leased is None or not self._is_tracked(version):
+            if version.leased is None or not self._is_own_tracked_generation(version):
                 continue
             view, now = previous.get(version.id), clock()
             if down:
@@ -167,7 +169,7 @@ class LeaseLookups:
             return view
         return replace(view, lease=replace(view.lease, ends=self._expiries.get(secret_id, 0.0)))
 
-    def _is_tracked(self, version: SecretVersion) -> bool:
+    def _is_own_tracked_generation(self, version: SecretVersion) -> bool:
         leased = version.leased
         ours = version.instance == self._instance
         return ours and leased is not None and leased.is_tracked

@@ -176,9 +176,11 @@ class RecentlyChangedPaths:
         """Record that these sources have changed."""
         self._until.update(dict.fromkeys(sources, now + RECENT_CHANGE_SECONDS))
 
-    def extend(self, rolling: Iterable[Source], now: float) -> None:
+    def keep_recent_while_rolling_out(self, rolling: Iterable[Source], now: float) -> None:
         """Keep changed sources recent for as long as they are being rolled out."""
         self.add((source for source in rolling if source in self._until), now)
+
+    extend = keep_recent_while_rolling_out  # released name
 
     def period(self, unit: ReadUnit, now: float) -> float | None:
         """Return the seconds until a unit's next read; None if it has no recent change."""

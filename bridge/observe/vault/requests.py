@@ -47,7 +47,7 @@ def _allows_immediate_reread(latest: KvDocument | VaultError | None) -> bool:
     return not isinstance(latest, VaultError)
 
 
-class RequestWatcher:
+class RequestPathWatcher:
     """Keeps the latest metadata of the request path; without ``watching`` it reads on demand.
 
     Args:
@@ -107,7 +107,7 @@ class RequestWatcher:
 
     def _poll(self, finished: threading.Event, wake: Callable[[], object]) -> None:
         vault = self._session_for_thread()
-        while (began := self._begin_read(finished)) is not None:
+        while (began := self._wait_until_read_is_due(finished)) is not None:
             try:
                 answer = self._read(vault)
             except Cancelled:
@@ -119,7 +119,7 @@ class RequestWatcher:
                 wake()
         vault.disconnect()
 
-    def _begin_read(self, finished: threading.Event) -> float | None:
+    def _wait_until_read_is_due(self, finished: threading.Event) -> float | None:
         """Wait until a read is due, and return the time; None once ``finished`` is set."""
         with self._changed:
             while not finished.is_set():
@@ -150,4 +150,5 @@ class RequestWatcher:
 
 
 # Former names, which are released.
+RequestWatcher = RequestPathWatcher
 read_versions = read_kv_version_metadata

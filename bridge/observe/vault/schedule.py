@@ -120,7 +120,7 @@ class VaultSchedule:
         number, repeat_at = self._unit_of.get(unit.sources[0]), self._repeat_at.pop(unit, started)
         if number is not None and self._units[number] is unit:
             due = max(self._next_poll_time(number, started), started + pause)
-            self._set_due(number, min(due, repeat_at) if repeat_at > started else due)
+            self._set_due_time(number, min(due, repeat_at) if repeat_at > started else due)
 
     answered = record_answer  # released name
 
@@ -143,7 +143,7 @@ class VaultSchedule:
         self.is_vault_unavailable, self._probing = True, False
         number = self._unit_of.get(unit.sources[0])
         if number is not None:
-            self._set_due(number, now)
+            self._set_due_time(number, now)
 
     failed = record_outage  # released name
 
@@ -183,7 +183,7 @@ class VaultSchedule:
                 unit = self._units[number]
                 self._repeat_at[unit] = max(when, self._repeat_at.get(unit, when))
             elif self._due[number] > when:
-                self._set_due(number, when)
+                self._set_due_time(number, when)
 
     want = read_by  # released name
 
@@ -252,7 +252,7 @@ class VaultSchedule:
         periods = (started + self._fast_period / 2 - slot) // period + 1
         return slot + periods * period
 
-    def _set_due(self, number: int, when: float) -> None:
+    def _set_due_time(self, number: int, when: float) -> None:
         self._due[number] = when
         heapq.heappush(self._heap, (when, number))
 

@@ -66,11 +66,11 @@ class TriggerReader:
             raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
         if (version, created) == (self._version, self._created):
             return None
-        written = [_listed_paths(newest)]
+        written = [_paths_named_in_trigger_version(newest)]
         complete = 0 < version - self._version <= MAX_VERSIONS_PER_POLL
         if complete:
             written += (
-                self._paths_listed_in_missed_version(vault, n)
+                self._paths_named_in_missed_version(vault, n)
                 for n in range(self._version + 1, version)
             )
         self._version, self._created = version, created
@@ -78,9 +78,9 @@ class TriggerReader:
             created, frozenset().union(*written), not (complete and all(written))
         )
 
-    def _paths_listed_in_missed_version(self, vault: Vault, version: int) -> set[str]:
+    def _paths_named_in_missed_version(self, vault: Vault, version: int) -> set[str]:
         try:
-            return _listed_paths(vault.kv.read_version(self._path, version))
+            return _paths_named_in_trigger_version(vault.kv.read_version(self._path, version))
         except VaultRefused:
             return set()
 
@@ -135,13 +135,15 @@ class PendingTriggerWrites:
 
     settle = close_completed  # released name
 
-    def take_sources(self) -> set[Source]:
+    def take_sources_read_for_trigger(self) -> set[Source]:
         """Return the sources that were read for a write since the previous call."""
         sources, self._read = self._read, set()
         return sources
 
+    take_sources = take_sources_read_for_trigger  # released name
 
-def _listed_paths(version: Mapping[str, Any]) -> set[str]:
+
+def _paths_named_in_trigger_version(version: Mapping[str, Any]) -> set[str]:
     data = version.get("data")
     paths = data.get("paths") if isinstance(data, dict) else None
     if isinstance(paths, str):

@@ -62,7 +62,7 @@ PATH_RETRY_SECONDS = 2.0
 TRIGGER_RETRY = 10.0
 """Most seconds between two reads of a trigger that cannot be read."""
 
-_SIGNAL_GAP = 0.05
+_STOP_CHECK_SECONDS = 0.05
 """Seconds after which a wait checks whether to stop, since a signal handler cannot notify it."""
 
 
@@ -147,11 +147,11 @@ class VaultWatcher:
         return max(self._pace.longest, throttled)
 
     @property
-    def is_slowed_at_rest(self) -> bool:
+    def polls_slower_at_rest(self) -> bool:
         """Whether ``poll.at_rest`` lengthens the period of KV paths or roles."""
         return self._pace.longest > self._pace.period
 
-    def lookup_period(self, requests: int) -> float:
+    def reserve_lookups_and_get_period(self, requests: int) -> float:
         """Reserve rate for this many lease look-ups; return the seconds between their rounds."""
         with self._changed:
             if requests != self._lookups:
@@ -159,12 +159,16 @@ class VaultWatcher:
                 self._rebuild_schedule(self._clock.boot())
             return self._pace.lookups
 
-    def take_changed(self) -> bool:
+    lookup_period = reserve_lookups_and_get_period  # released name
+
+    def take_path_changed_flag(self) -> bool:
         """Return whether a path has changed since the previous call."""
         with self._changed:
             changed = self._has_changed
             self._has_changed = False
             return changed
+
+    take_changed = take_path_changed_flag  # released name
 
     def take_lookups_requested(self) -> bool:
         """Return whether the trigger has named a role since the previous call."""
@@ -175,10 +179,12 @@ class VaultWatcher:
 
     take_lookups_asked = take_lookups_requested  # released name
 
-    def take_triggered(self) -> set[Source]:
+    def take_sources_read_for_trigger(self) -> set[Source]:
         """Return the sources that were read for the trigger since the previous call."""
         with self._changed:
-            return self._trigger_writes.take_sources()
+            return self._trigger_writes.take_sources_read_for_trigger()
+
+    take_triggered = take_sources_read_for_trigger  # released name
 
     @property
     def next_due_at(self) -> float | None:
@@ -274,7 +280,7 @@ class VaultWatcher:
         rolling = list(sources)
         with self._changed:
             self._schedule.prioritize(rolling)
-            self._recent.extend(rolling, self._clock.boot())
+            self._recent.keep_recent_while_rolling_out(rolling, self._clock.boot())
 
     prefer = prioritize  # released name
 
@@ -333,10 +339,12 @@ class VaultWatcher:
 
     go_on = resume  # released name
 
-    def wait_for_all(self, seconds: float, stopping: Callable[[], bool]) -> None:
+    def wait_until_all_paths_are_read(self, seconds: float, stopping: Callable[[], bool]) -> None:
         """Wait until the threads have read every path once, for at most ``seconds``."""
         with self._changed:
             self._wait_until_all_sources_answered(seconds, stopping)
+
+    wait_for_all = wait_until_all_paths_are_read  # released name
 
     def _wait_until_all_sources_answered(
         self, seconds: float, stopping: Callable[[], bool]
@@ -346,7 +354,7 @@ class VaultWatcher:
             remaining = deadline - self._clock.boot()
             if remaining <= 0:
                 break
-            self._answered.wait(min(remaining, _SIGNAL_GAP))
+            self._answered.wait(min(remaining, _STOP_CHECK_SECONDS))
 
     def set_sources(self, sources: tuple[Source, ...]) -> bool:
         """Change the watched sources; return whether answers for some of them are missing.
@@ -571,7 +579,7 @@ class VaultWatcher:
         if changed and is_news:
             self._has_changed = True
         if changed:
-            self._speed_up_after_change(changed, held_back_before, now)
+            self._poll_faster_after_change(changed, held_back_before, now)
         if not self._trigger_named.isdisjoint(unit):
             # Whoever wrote the trigger is waiting for this path, so nothing is held back.
             self._trigger_named.difference_update(unit)
@@ -584,7 +592,7 @@ class VaultWatcher:
         changed = self._answers.changed_sources(answers)
         return [source for source in changed if not isinstance(answers[source], PathList)]
 
-    def _speed_up_after_change(
+    def _poll_faster_after_change(
         self, changed: list[Source], held_back_before: int, now: float
     ) -> None:
         """Poll changed paths more often, and read all paths if the change may be one of many."""
@@ -592,7 +600,7 @@ class VaultWatcher:
             return  # a configured interval is kept
         self._recent.add(changed, now)
         # Slowed polls would not come upon a second change while the first is held back.
-        enough = 1 if self.is_slowed_at_rest else 2
+        enough = 1 if self.polls_slower_at_rest else 2
         if held_back_before < enough <= self._answers.held_back_count:
             # A restore or a new policy? Read every path before the hold-back expires.
             self._schedule.read_by(self._sources, now, first=False)

@@ -39,7 +39,7 @@ class DocumentCache:
             for key, document in documents.items()
             if document is None or document is not previous.get(key)
         ]
-        self._compare_with_wanted((*new, *(previous.keys() - documents.keys())))
+        self._update_outdated_and_unwanted_keys((*new, *(previous.keys() - documents.keys())))
         # Somebody may wait for a change. Nobody waits for the reads of a new leader.
         changed = [
             key
@@ -52,7 +52,7 @@ class DocumentCache:
         """Return the wanted documents that Vault may not have, the latest changes first."""
         if self._clock() >= self._first_expiry:
             self._first_expiry = inf
-            self._compare_with_wanted(self._wanted)
+            self._update_outdated_and_unwanted_keys(self._wanted)
         return self._outdated.keys()
 
     def unwanted_keys(self) -> Collection[str]:
@@ -67,7 +67,7 @@ class DocumentCache:
         """Store a copy, as the most recent one."""
         self._copies.pop(key, None)
         self._copies[key] = copy
-        self._compare_with_wanted([key])
+        self._update_outdated_and_unwanted_keys([key])
 
     def note_document_exists(self, key: str) -> None:
         """Record that Vault has a document."""
@@ -77,21 +77,21 @@ class DocumentCache:
     def drop(self, key: str) -> None:
         """Record that a document was deleted."""
         del self._copies[key]
-        self._compare_with_wanted([key])
+        self._update_outdated_and_unwanted_keys([key])
 
-    def force_reread_of_oldest(self) -> None:
+    def force_reread_of_oldest_document(self) -> None:
         """Force a new read of the document that was read or written least recently."""
         key = next((key for key in self._copies if self._wanted.get(key)), None)
         if key:
             self._copies[key] = CachedDocument()
-            self._compare_with_wanted([key])
+            self._update_outdated_and_unwanted_keys([key])
 
     def clear(self) -> None:
         """Drop all copies."""
         self._copies, self._unwanted = {}, set()
-        self._compare_with_wanted(self._wanted)
+        self._update_outdated_and_unwanted_keys(self._wanted)
 
-    def _compare_with_wanted(self, keys: Iterable[str]) -> None:
+    def _update_outdated_and_unwanted_keys(self, keys: Iterable[str]) -> None:
         now = self._clock()
         for key in keys:
             copy, wanted = self._copies.get(key), self._wanted.get(key)

@@ -40,7 +40,7 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     TriggerEntry,
     pack_as_string,
-    parse,
+    parse_status_document,
 )
 from bridge.report.vault_status.projection import StatusDocumentBuilder, StatusDocuments
 from bridge.report.vault_status.requests import RequestsStatus
@@ -184,7 +184,7 @@ class StatusWriter:
             self._unannotated = {
                 source: text
                 for source, text in projection.annotations.items()
-                if text != self._stored_annotation(source)
+                if text != self._summary_stored_in_kv_metadata(source)
             }
         trigger = configuration.settings.vault.trigger
         triggered = world.vault.triggered
@@ -195,19 +195,24 @@ class StatusWriter:
     def write(self) -> bool:
         """Perform some of the due writes; return whether to call again at once."""
         if self._sent_heartbeat is None:
-            self._refresh_heartbeat()
+            self._write_heartbeat_if_due()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
-            self._copies.force_reread_of_oldest()  # somebody may have deleted it
-        has_more = self._documents.attempt_due_writes(self._due_documents(), self._write_document)
-        has_more = (
-            self._pages.attempt_due_writes(self._due_pages(), self._write_document) or has_more
+            self._copies.force_reread_of_oldest_document()  # somebody may have deleted it
+        has_more = self._documents.attempt_due_writes(
+            self._documents_to_write(), self._write_document_if_changed
         )
-        self._refresh_heartbeat()
+        has_more = (
+            self._pages.attempt_due_writes(
+                self._row_pages_to_write(), self._write_document_if_changed
+            )
+            or has_more
+        )
+        self._write_heartbeat_if_due()
         has_more = has_more or self._annotations.attempt_due_writes(
-            dict(self._unannotated), self._write_annotation
+            dict(self._unannotated), self._write_summary_to_kv_metadata
         )
         has_more = has_more or self._removals.attempt_due_writes(
-            self._due_removals(), self._remove_or_list_documents
+            self._keys_to_delete_or_list(), self._remove_or_list_documents
         )
         self._log_errors()
         return has_more
@@ -245,7 +250,7 @@ class StatusWriter:
         path = self._folder + HEARTBEAT
         with suppress(VaultError):  # the next failed cycle tries again
             stored = self._store.read(path)
-            other = parse(HeartbeatDocument, stored.data)
+            other = parse_status_document(HeartbeatDocument, stored.data)
             if other and other.writer != self._id:
                 is_recent = now - stored.created <= other.interval + HEARTBEAT_LEEWAY
                 if other.state in ("Running", "Conflict") and is_recent:
@@ -287,11 +292,11 @@ class StatusWriter:
             outdated_names=" ".join(outdated) if in_one_string else None,
             index_version=self._copies.get(INDEX).version,
             trigger=self._trigger,
-            pages=0 if self._due_pages() else len(self._projection.pages),
+            pages=0 if self._row_pages_to_write() else len(self._projection.pages),
             poll_period=ceil(self.poll_period) or None,
         )
 
-    def _refresh_heartbeat(self) -> None:
+    def _write_heartbeat_if_due(self) -> None:
         heartbeat = self._heartbeat()
         if (
             heartbeat != self._sent_heartbeat
@@ -299,16 +304,16 @@ class StatusWriter:
             or self._heartbeats.error
         ):
             self._heartbeats.attempt_due_writes(
-                {self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat
+                {self._folder + HEARTBEAT: heartbeat}, self._write_heartbeat_and_detect_conflict
             )
 
-    def _write_heartbeat(self, path: str) -> None:
+    def _write_heartbeat_and_detect_conflict(self, path: str) -> None:
         if self._stored_heartbeat.version:
             with suppress(CheckAndSetFailed):
-                self._send_heartbeat(path, self._stored_heartbeat.version)
+                self._put_heartbeat_with_cas(path, self._stored_heartbeat.version)
                 return
         stored = self._store.read(path)
-        other = parse(HeartbeatDocument, stored.data)
+        other = parse_status_document(HeartbeatDocument, stored.data)
         is_ours, is_later = (
             other and other.writer == self._id,
             stored.created > self._stored_heartbeat.created,
@@ -320,9 +325,9 @@ class StatusWriter:
         if stored.created != self._stored_heartbeat.created and not (is_ours and is_later):
             self._forget_documents()  # another leader, or Vault was restored
         self._stored_heartbeat = stored
-        self._send_heartbeat(path, stored.version)
+        self._put_heartbeat_with_cas(path, stored.version)
 
-    def _send_heartbeat(self, path: str, cas: int) -> None:
+    def _put_heartbeat_with_cas(self, path: str, cas: int) -> None:
         heartbeat = self._heartbeat()
         self._stored_heartbeat = self._store.write(path, asdict(heartbeat), cas)
         self._sent_heartbeat, self._heartbeat_due = heartbeat, self._clock() + HEARTBEAT_INTERVAL
@@ -336,15 +341,15 @@ class StatusWriter:
         self._copies.clear()
         self._listed = False
 
-    def _due_documents(self) -> dict[str, object]:
+    def _documents_to_write(self) -> dict[str, object]:
         wanted = self._projection.documents
         return {key: wanted[key] for key in self._copies.outdated() if wanted.get(key)}
 
-    def _due_pages(self) -> dict[str, object]:
+    def _row_pages_to_write(self) -> dict[str, object]:
         pages, outdated = self._projection.pages, self._copies.outdated()
         return {key: pages[key] for key in outdated if key in pages}
 
-    def _write_document(self, key: str) -> None:
+    def _write_document_if_changed(self, key: str) -> None:
         wanted, path = self._wanted_document(key), self._folder + key
         assert wanted  # noqa: S101 - only those are due
         copy = self._copies.get(key)
@@ -353,15 +358,17 @@ class StatusWriter:
         if copy.until <= self._clock():
             stored = self._store.read(path)
             # The remainder of a limited lifetime is unknown, so such a document is rewritten.
-            document = parse(type(wanted), stored.data) if stored.lifetime == inf else None
+            document = (
+                parse_status_document(type(wanted), stored.data) if stored.lifetime == inf else None
+            )
             copy = CachedDocument(stored.version, document, inf)
         if copy.document != wanted:
-            stored = self._send_document(path, wanted, copy.version)
+            stored = self._put_document_with_cas(path, wanted, copy.version)
             copy = CachedDocument(stored.version, wanted, self._clock() + 0.9 * stored.lifetime)
         # Keep the projection's own object, which is quick to compare and takes no further memory.
         self._copies.put(key, replace(copy, document=wanted))
 
-    def _send_document(self, path: str, document: _Document, cas: int) -> StoredDocument:
+    def _put_document_with_cas(self, path: str, document: _Document, cas: int) -> StoredDocument:
         if isinstance(document, RowPage):
             rows = [vars(row) for row in document.rows]  # `asdict` would copy each value
             return self._store.write(
@@ -372,7 +379,7 @@ class StatusWriter:
             return self._store.write(path, data, cas)
         return self._store.write(path, pack_as_string(data), cas)
 
-    def _due_removals(self) -> dict[str, object]:
+    def _keys_to_delete_or_list(self) -> dict[str, object]:
         # A surplus page stays: the policy allows no deletion there, and readers ignore it.
         obsolete = (key for key in self._copies.unwanted_keys() if key.startswith(SECRETS))
         return dict.fromkeys(obsolete if self._listed else [SECRETS])
@@ -390,7 +397,7 @@ class StatusWriter:
 
     # --- annotations -----------------------------------------------------------------------------
 
-    def _stored_annotation(self, source: Source) -> str | None:
+    def _summary_stored_in_kv_metadata(self, source: Source) -> str | None:
         """Return a path's annotation from the last poll, or from our patch if that came later."""
         if source in self._patched:
             return self._patched[source][0]
@@ -398,7 +405,7 @@ class StatusWriter:
         annotations = document.annotations if isinstance(document, KvDocument) else ()
         return dict(annotations).get(self._annotation_key)
 
-    def _write_annotation(self, source: Source) -> None:
+    def _write_summary_to_kv_metadata(self, source: Source) -> None:
         text = self._projection.annotations[source]
         KvDocumentStore(self._session, source.mount).annotate(
             source.place, self._annotation_key, text

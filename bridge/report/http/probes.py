@@ -60,7 +60,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
         notes.append(describe_outage(outage))
     document = {
         "ready": not reasons,
-        "role": _role(bridge_state),
+        "role": _leadership_text(bridge_state),
         "reasons": reasons,
         "notes": notes,
     }
@@ -70,7 +70,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
 def leader(bridge_state: BridgeState) -> HttpResponse:
     """Report only whether this bridge leads and works, for the health check of a load balancer."""
     leads = (
-        _role(bridge_state) == "leads"
+        _leadership_text(bridge_state) == "leads"
         and health_status(bridge_state.vitals, bridge_state.age).healthy
     )
     return HttpResponse.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
@@ -115,7 +115,7 @@ def status(bridge_state: BridgeState) -> HttpResponse:
     )
 
 
-def _role(bridge_state: BridgeState) -> str:
+def _leadership_text(bridge_state: BridgeState) -> str:
     if bridge_state.report is None:
         return "starts"
     if bridge_state.cycle_error:

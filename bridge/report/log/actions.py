@@ -164,17 +164,17 @@ def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[
     versions = {} if view is None else view.version_by_id
     match action:
         case CreateSecret():
-            return (_creation_subject(action, instance, action.identity),)
+            return (_subject_of_new_version(action, instance, action.identity),)
         case MintGeneration():
             identity = Identity(action.source, ROLE_PATH_CREATED, action.version, ROLE_PATH_CREATED)
-            return (_creation_subject(action, instance, identity),)
+            return (_subject_of_new_version(action, instance, identity),)
         case TendGeneration() | RemoveSecret():
-            return (_action_subject(action, versions.get(action.secret_id)),)
+            return (_subject_of_action_on_version(action, versions.get(action.secret_id)),)
         case Annotate():
             if adopted := action.adopted_identity:
-                return (_creation_subject(action, instance, adopted),)
+                return (_subject_of_new_version(action, instance, adopted),)
             return (
-                _action_subject(
+                _subject_of_action_on_version(
                     action, versions.get(action.secret_id), _service_name(action.service_id, view)
                 ),
             )
@@ -195,7 +195,7 @@ def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[
             return (ActionSubject(secret=action.secret),)
 
 
-def _creation_subject(
+def _subject_of_new_version(
     action: CreateSecret | MintGeneration | Annotate, instance: str, identity: Identity
 ) -> ActionSubject:
     return ActionSubject(
@@ -206,7 +206,7 @@ def _creation_subject(
     )
 
 
-def _action_subject(
+def _subject_of_action_on_version(
     action: TendGeneration | RemoveSecret | Annotate,
     version: SecretVersion | None,
     service: str = "",

@@ -143,7 +143,7 @@ class StateLog:
         for condition in conditions:
             if self._logged.get(condition.name) is condition:
                 continue  # the cycle has reused the condition, so nothing has changed
-            if condition.state == State.HELD and _is_held(condition, holds):
+            if condition.state == State.HELD and _has_hold_with_same_reason(condition, holds):
                 continue  # keep the logged state: the hold and its lifting get their own lines
             self._logged[condition.name] = condition
             rolling = condition.state == State.ROLLING
@@ -167,7 +167,7 @@ def _is_logged_as_one_summary(reason: str, count: int) -> bool:
     return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
 
 
-def _is_held(condition: Condition, holds: Collection[tuple[str, str]]) -> bool:
+def _has_hold_with_same_reason(condition: Condition, holds: Collection[tuple[str, str]]) -> bool:
     reason = str(condition.reason)
     return (condition.name, reason) in holds or ("", reason) in holds
 

@@ -49,7 +49,7 @@ def log_schema() -> Json:
     }
 
 
-def field_table() -> Iterator[str]:
+def log_field_table_lines() -> Iterator[str]:
     """Yield the lines of a Markdown table of the fields that a log line can have."""
     yield "| field | type | meaning |"
     yield "| --- | --- | --- |"
@@ -58,10 +58,15 @@ def field_table() -> Iterator[str]:
         yield f"| `{name}` | {kind} | {meaning}.{always} |"
 
 
-def event_table() -> Iterator[str]:
+def log_event_table_lines() -> Iterator[str]:
     """Yield the lines of a Markdown table of the events that the bridge logs."""
     yield "| event | level | what happened | always has |"
     yield "| --- | --- | --- | --- |"
     for event, definition in EVENTS.items():
         fields = ", ".join(f"`{name}`" for name in definition.has) or "-"
         yield f"| `{event}` | {definition.level} | {definition.meaning} | {fields} |"
+
+
+# Former names, which are released.
+field_table = log_field_table_lines
+event_table = log_event_table_lines

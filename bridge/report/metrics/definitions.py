@@ -45,13 +45,13 @@ class Metric:
     full = full_name  # released name
 
 
-def _bridge_metric(
+def _metric_of_every_bridge(
     name: str, text: str, *labels: str, kind: MetricType = MetricType.GAUGE
 ) -> Metric:
     return Metric(name=name, text=text, kind=kind, labels=labels)
 
 
-def _leader_metric(
+def _leader_only_metric(
     name: str, text: str, *labels: str, kind: MetricType = MetricType.GAUGE
 ) -> Metric:
     return Metric(name=name, text=text, kind=kind, labels=labels, leader=True)
@@ -59,45 +59,45 @@ def _leader_metric(
 
 # --- the bridge itself ----------------------------------------------------------------------------
 
-BUILD_INFO = _bridge_metric("build_info", "1, with the version of the bridge.", "version")
-LEADER = _bridge_metric("leader", "1 where this bridge leads, 0 where it does not.")
-READY = _bridge_metric("ready", "1 where /readyz is 200, 0 where it is not.")
-CONFIG_GOOD = _bridge_metric(
+BUILD_INFO = _metric_of_every_bridge("build_info", "1, with the version of the bridge.", "version")
+LEADER = _metric_of_every_bridge("leader", "1 where this bridge leads, 0 where it does not.")
+READY = _metric_of_every_bridge("ready", "1 where /readyz is 200, 0 where it is not.")
+CONFIG_GOOD = _metric_of_every_bridge(
     "config_last_reload_successful",
     "1 where the last reload of the configuration succeeded, 0 where it was refused.",
 )
-SWARM_UP = _bridge_metric("swarm_up", "1 where the swarm answered the last cycle, else 0.")
-OUTAGE_DEADLINE = _bridge_metric(
+SWARM_UP = _metric_of_every_bridge("swarm_up", "1 where the swarm answered the last cycle, else 0.")
+OUTAGE_DEADLINE = _metric_of_every_bridge(
     "outage_deadline_timestamp_seconds",
     "Only while the swarm is away: when a credential in use ends in spite of this bridge's"
     " renewals, in Unix time. The bridge then also exports the expiries of its leases, even as a"
     " standby.",
     "secret",
 )
-LAST_CYCLE = _bridge_metric(
+LAST_CYCLE = _metric_of_every_bridge(
     "last_cycle_timestamp_seconds", "When the last cycle ended or failed, in Unix time."
 )
-CYCLE_SECONDS = _bridge_metric(
+CYCLE_SECONDS = _metric_of_every_bridge(
     "cycle_duration_seconds", "How long cycles took.", kind=MetricType.HISTOGRAM
 )
-CYCLES = _bridge_metric(
+CYCLES = _metric_of_every_bridge(
     "cycles_total", "Cycles by outcome: done, failed.", "outcome", kind=MetricType.COUNTER
 )
-VAULT_REQUESTS = _bridge_metric(
+VAULT_REQUESTS = _metric_of_every_bridge(
     "vault_requests_total",
     "Requests to Vault by outcome: done, refused (an error about the request itself), unavailable"
     " (sealed, a standby, overloaded), no_answer, given_up (by the bridge).",
     "outcome",
     kind=MetricType.COUNTER,
 )
-ENGINE_REQUESTS = _bridge_metric(
+ENGINE_REQUESTS = _metric_of_every_bridge(
     "engine_requests_total",
     "Requests to the Docker engine, by the same outcomes.",
     "outcome",
     kind=MetricType.COUNTER,
 )
 
-NOTIFICATIONS = _bridge_metric(
+NOTIFICATIONS = _metric_of_every_bridge(
     "notifications_total",
     "Notifications by outcome: delivered, failed (one attempt, which is retried), given_up (after"
     " an hour), dropped (too many waited).",
@@ -107,42 +107,46 @@ NOTIFICATIONS = _bridge_metric(
 
 # --- Vault, as the leader sees it -----------------------------------------------------------------
 
-VAULT_UP = _leader_metric("vault_up", "1 where Vault as a whole can be used, 0 where it cannot.")
-OLDEST_ANSWER = _leader_metric(
+VAULT_UP = _leader_only_metric(
+    "vault_up", "1 where Vault as a whole can be used, 0 where it cannot."
+)
+OLDEST_ANSWER = _leader_only_metric(
     "vault_oldest_answer_timestamp_seconds",
     "Oldest time at which a watched path of Vault was last read, in Unix time.",
 )
-WATCH_PERIOD = _leader_metric(
+WATCH_PERIOD = _leader_only_metric(
     "watch_period_seconds", "Actual time between two requests for one path of Vault."
 )
-WATCH_PERIOD_WANTED = _leader_metric(
+WATCH_PERIOD_WANTED = _leader_only_metric(
     "watch_period_wanted_seconds",
     "The same as poll.interval requires; equal to the actual one where that is auto.",
 )
-CREDENTIAL_EXPIRES = _leader_metric(
+CREDENTIAL_EXPIRES = _leader_only_metric(
     "credential_expires_timestamp_seconds",
     "When the bridge's own secret id or token file expires, in Unix time;"
     " absent where that is unknown.",
 )
 
-AUDIT_WRITABLE = _leader_metric(
+AUDIT_WRITABLE = _leader_only_metric(
     "audit_writable",
     "1 where records of the evidence are written to audit.file, 0 where they wait; absent where no"
     " evidence was ever kept.",
 )
-AUDIT_RECORD = _leader_metric("audit_last_record", "Number of the last record of the evidence.")
+AUDIT_RECORD = _leader_only_metric(
+    "audit_last_record", "Number of the last record of the evidence."
+)
 
 # --- secrets and services -------------------------------------------------------------------------
 
-SECRETS = _leader_metric("secrets", "Secrets of the configuration by state.", "state")
-SERVICES = _leader_metric("services", "Mappings of secrets to services by state.", "state")
-UNMAPPED = _leader_metric(
+SECRETS = _leader_only_metric("secrets", "Secrets of the configuration by state.", "state")
+SERVICES = _leader_only_metric("services", "Mappings of secrets to services by state.", "state")
+UNMAPPED = _leader_only_metric(
     "unmapped_secrets", "Mirrored secrets that the configuration no longer has."
 )
-SECRET_STATE = _leader_metric(
+SECRET_STATE = _leader_only_metric(
     "secret_state", "1 for the state and the reason of each secret.", "secret", "state", "reason"
 )
-SERVICE_STATE = _leader_metric(
+SERVICE_STATE = _leader_only_metric(
     "service_state",
     "1 for the state and the reason of each service, for each of its secrets.",
     "secret",
@@ -150,57 +154,57 @@ SERVICE_STATE = _leader_metric(
     "state",
     "reason",
 )
-SERVICE_FAILING = _leader_metric(
+SERVICE_FAILING = _leader_only_metric(
     "service_failing",
     "1 for each service that fails, or on which a version has failed, whatever its state.",
     "secret",
     "service",
 )
-DOWN_AFTER_UPDATE = _leader_metric(
+DOWN_AFTER_UPDATE = _leader_only_metric(
     "service_down_after_update",
     "1 for each service that was up before the bridge updated it for this secret, and has not"
     " stayed up since, on any version.",
     "secret",
     "service",
 )
-ROLLOUT_PHASE = _leader_metric(
+ROLLOUT_PHASE = _leader_only_metric(
     "rollout_phase", "1 for the phase of each service's rollout.", "service", "phase"
 )
-HOLDS = _leader_metric(
+HOLDS = _leader_only_metric(
     "holds",
     "Held changes by reason; secret is empty for a hold of all secrets.",
     "secret",
     "reason",
 )
-VAULT_VERSION = _leader_metric(
+VAULT_VERSION = _leader_only_metric(
     "secret_vault_version", "Current version in Vault, or the newest generation.", "secret"
 )
-RUNNING_VERSION = _leader_metric(
+RUNNING_VERSION = _leader_only_metric(
     "secret_running_version", "Oldest version that a live task has.", "secret"
 )
-CREATED = _leader_metric(
+CREATED = _leader_only_metric(
     "secret_created_timestamp_seconds",
     "When the oldest content that runs was first written, in Unix time.",
     "secret",
 )
-OVERDUE = _leader_metric(
+OVERDUE = _leader_only_metric(
     "secret_overdue",
     "1 where the content in use is older than max_age allows.",
     "secret",
 )
-OVERDUE_AT = _leader_metric(
+OVERDUE_AT = _leader_only_metric(
     "secret_overdue_timestamp_seconds",
     "When the content in use becomes older than max_age allows, in Unix time.",
     "secret",
 )
-LAG = _leader_metric(
+LAG = _leader_only_metric(
     "secret_lag_seconds",
     "Seconds from Vault's created_time of the newest version until it was mirrored, until its first"
     " task ran, and until no task had an older one; the last two only where this process saw it.",
     "secret",
     "stage",
 )
-ROTATION_LAG = _leader_metric(
+ROTATION_LAG = _leader_only_metric(
     "rotation_lag_seconds",
     "The same over all secrets, by stage: mirrored, first_task, last_task.",
     "stage",
@@ -209,39 +213,39 @@ ROTATION_LAG = _leader_metric(
 
 # --- leases ---------------------------------------------------------------------------------------
 
-GENERATIONS = _leader_metric(
+GENERATIONS = _leader_only_metric(
     "generations", "Generations of a leased secret whose credential is still valid.", "secret"
 )
-UNCHECKED = _leader_metric(
+UNCHECKED = _leader_only_metric(
     "credential_unchecked",
     "For a secret with precheck: 1 where its credential in use is not checked, as after a restart"
     " or while the database is unreachable, else 0.",
     "secret",
 )
-LEASE_EXPIRES = _leader_metric(
+LEASE_EXPIRES = _leader_only_metric(
     "lease_expires_timestamp_seconds",
     "When the credential of a generation expires unless it is renewed, in Unix time.",
     "secret",
     "version",
 )
-STATIC_ROTATION = _leader_metric(
+STATIC_ROTATION = _leader_only_metric(
     "static_rotation_timestamp_seconds",
     "When Vault rotates the password of a static role by itself, in Unix time.",
     "secret",
     "version",
 )
-CERTIFICATE_EXPIRES = _leader_metric(
+CERTIFICATE_EXPIRES = _leader_only_metric(
     "certificate_expires_timestamp_seconds",
     "When the oldest certificate in use expires, or its issuer if that is earlier, in Unix time.",
     "secret",
 )
-MAXIMUM_EXPIRY = _leader_metric(
+MAXIMUM_EXPIRY = _leader_only_metric(
     "lease_hard_end_timestamp_seconds",
     "When the credential of a generation expires in any case, in Unix time.",
     "secret",
     "version",
 )
-CUSTODY_EXPIRES = _leader_metric(
+CUSTODY_EXPIRES = _leader_only_metric(
     "custody_expires_timestamp_seconds",
     "When the custody token of a generation expires unless it is renewed, in Unix time.",
     "secret",
@@ -250,19 +254,19 @@ CUSTODY_EXPIRES = _leader_metric(
 
 # --- actions --------------------------------------------------------------------------------------
 
-ROLLS = _leader_metric(
+ROLLS = _leader_only_metric(
     "rolls_total",
     "Rolls of services by outcome: begun, converged (and baked), failed (the version was set"
     " aside), went_back (rolled back by the bridge; Swarm's own rollbacks are not counted).",
     "outcome",
     kind=MetricType.COUNTER,
 )
-ROLL_SECONDS = _leader_metric(
+ROLL_SECONDS = _leader_only_metric(
     "roll_duration_seconds",
     "How long rolls took, from their start to the end of their bake.",
     kind=MetricType.HISTOGRAM,
 )
-ACTIONS = _leader_metric(
+ACTIONS = _leader_only_metric(
     "actions_total",
     "Writes to Vault and the swarm by action and outcome; renew_lease and renew_custody with"
     " another outcome than done are refused renewals.",

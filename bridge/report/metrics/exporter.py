@@ -186,7 +186,7 @@ class Metrics:
             OPEN_METRICS if "application/openmetrics-text" in known.accept else PROMETHEUS_TEXT
         )
         counters = _serialize_metrics(self._registry.collect(), content_type)
-        own_metrics = _serialize_metrics(self._own_metrics(known), content_type)
+        own_metrics = _serialize_metrics(self._metrics_of_this_bridge(known), content_type)
         trailer = _EOF if content_type == OPEN_METRICS else b""
         return HttpResponse(
             200,
@@ -220,7 +220,7 @@ class Metrics:
             self._leader_cache[content_type] = leader_report, text
         return text
 
-    def _own_metrics(
+    def _metrics_of_this_bridge(
         self, bridge_state: BridgeState
     ) -> Iterator[GaugeMetricFamily | CounterMetricFamily]:
         """Yield the metrics that each bridge has about itself."""

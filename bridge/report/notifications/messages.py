@@ -47,9 +47,9 @@ def problem_message(
     footer = [
         "",
         *_remedy_lines(cause, descriptions, facts),
-        f"Since {timestamp(since)}. {_closing_hint(cause)}",
+        f"Since {timestamp(since)}. {_last_sentence_of_notification(cause)}",
     ]
-    message = _message(
+    message = _build_notification(
         event, [subject.secret for subject in descriptions], cause, lines + footer, facts.instance
     )
     return replace(message, remedy="\n".join(footer))
@@ -79,7 +79,7 @@ def recovery_message(
         lines.append(f"Not resolved: {_name_list(sorted({_subject_name(s) for s in unresolved}))}")
     lines += ["", f"At {timestamp(at)}."]
     secrets = [subject.secret for subject in causes] or [""]
-    message = _message(Topic.RECOVERED, secrets, ", ".join(all_reasons), lines, instance)
+    message = _build_notification(Topic.RECOVERED, secrets, ", ".join(all_reasons), lines, instance)
     return replace(message, for_pagers=not unresolved)
 
 
@@ -93,7 +93,7 @@ def event_message(
     """
     lines = [*_description_lines(descriptions), "", f"At {timestamp(at)}."]
     title_cause = "" if event == Topic.ROTATED else cause
-    message = _message(event, list(descriptions), title_cause, lines, instance)
+    message = _build_notification(event, list(descriptions), title_cause, lines, instance)
     return replace(message, for_pagers=event != Topic.ROTATED)
 
 
@@ -104,22 +104,26 @@ def notification_test_message(instance: str) -> Message:
     return Message(Topic.ROTATED, title, body)
 
 
-def _message(
+def _build_notification(
     event: Topic, secrets: Collection[str], cause: str, lines: Sequence[str], instance: str
 ) -> Message:
     names = sorted(set(secrets))
-    subject = _secret_name(names[0]) if "" in names or len(names) == 1 else f"{len(names)} secrets"
+    subject = (
+        _secret_name_or_all_secrets(names[0])
+        if "" in names or len(names) == 1
+        else f"{len(names)} secrets"
+    )
     suffix = f" ({cause})" if cause else ""
     title = f"{_TITLES[event]}: {subject}{suffix} [vault-bridge {instance}]"
     return Message(event, title, "\n".join(lines))
 
 
 def _subject_name(subject: ProblemSubject) -> str:
-    name = _secret_name(subject.secret)
+    name = _secret_name_or_all_secrets(subject.secret)
     return f"{name} on {subject.service}" if subject.service else name
 
 
-def _secret_name(secret: str) -> str:
+def _secret_name_or_all_secrets(secret: str) -> str:
     return secret or "all secrets"
 
 
@@ -181,7 +185,7 @@ def _advice_for_problem(
     return next_step(without_lease_ids(condition), name=name, service=service)
 
 
-def _closing_hint(cause: str) -> str:
+def _last_sentence_of_notification(cause: str) -> str:
     if cause == SWARM_UNAVAILABLE:
         return "Services keep what they have; nothing is rotated until a manager answers."
     return "`vault-bridge status` shows more."

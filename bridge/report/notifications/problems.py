@@ -148,7 +148,7 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
         return {Problem(subject, SWARM_UNAVAILABLE): report.trouble} if report.trouble else {}
     problems: dict[Problem, str] = {}
     for condition in report.plan.conditions:
-        problems.update(_service_problems(condition))
+        problems.update(_degraded_service_problems(condition))
         problems.update(_overdue_problems(condition))
     for problem, description in _problems_from_holds(report.plan, problems):
         problems.setdefault(problem, description)
@@ -216,7 +216,7 @@ def _overdue_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
         )
 
 
-def _service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
+def _degraded_service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
     newest = max(condition.versions, default=0)
     for service in condition.services:
         if service.state == State.DEGRADED:

@@ -84,7 +84,7 @@ def messages_of(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
-    former = _start_notifying_in_outage(_clamp_times(former, facts.at), facts)
+    former = _start_notifying_in_outage(_with_future_times_set_to_now(former, facts.at), facts)
     problems: Mapping[Problem, str] = facts.troubles
     rolling: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
@@ -98,14 +98,12 @@ def messages_of(
     elif not facts.leads:
         return _outage_recovery_messages(receiver, former, facts), INITIAL_RECEIVER_STATE
     problems = {p: text for p, text in problems.items() if receiver.concerns(p.place.secret)}
-    state = _record_problems(receiver, former, problems, facts.at)
+    state = _with_current_problems(receiver, former, problems, facts.at)
     if former.began is None:
         return (), _with_inherited_problems(receiver, state, facts)
     new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
     state = replace(state, happened=_without_repeated_events((*state.happened, *new)))
-    state = _record_resolved_problems(
-        state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at
-    )
+    state = _with_recovery_times(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
         notified, state = step(receiver, state, facts)
@@ -158,7 +156,7 @@ def _outage_recovery_messages(
     return (replace(recovery_message(causes, facts.at, facts.instance), for_pagers=False),)
 
 
-def _clamp_times(state: ReceiverState, at: float) -> ReceiverState:
+def _with_future_times_set_to_now(state: ReceiverState, at: float) -> ReceiverState:
     return replace(
         state,
         since={problem: min(since, at) for problem, since in state.since.items()},
@@ -175,7 +173,7 @@ def _without_repeated_events(happened: Iterable[OneOffEvent]) -> tuple[OneOffEve
     return tuple(latest.values())
 
 
-def _record_problems(
+def _with_current_problems(
     receiver: Receiver, former: ReceiverState, problems: Mapping[Problem, str], at: float
 ) -> ReceiverState:
     resolved = {
@@ -203,7 +201,7 @@ def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
     return event != Topic.HELD and event in receiver.events
 
 
-def _record_resolved_problems(
+def _with_recovery_times(
     state: ReceiverState, rolling: Collection[str], at: float
 ) -> ReceiverState:
     """Record the time at which each secret or service with a reported problem has recovered.
@@ -275,7 +273,7 @@ def _is_within_min_interval(
 def _notify_recoveries(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
-    causes = _due_recoveries(receiver, state, facts.at) if state.over else {}
+    causes = _recoveries_to_report_now(receiver, state, facts.at) if state.over else {}
     if not (causes or state.partly_recovered):
         return [], state
     resolved = {subject: since for subject, since in state.over.items() if subject not in causes}
@@ -305,7 +303,7 @@ def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> se
     }
 
 
-def _due_recoveries(
+def _recoveries_to_report_now(
     receiver: Receiver, state: ReceiverState, at: float
 ) -> dict[ProblemSubject, tuple[str, ...]]:
     """Return the recovered secrets and services to report now, with their problems' causes.

@@ -40,7 +40,7 @@ REFRESH_SECONDS = 5
 def status_page(bridge_state: BridgeState) -> HttpResponse:
     """Return the page for a bridge's state, filtered by the request's query."""
     text = render_page(page_of(bridge_state, read_query(bridge_state.query)))
-    page_headers = tuple(headers().items())
+    page_headers = tuple(security_headers().items())
     return HttpResponse(200, "text/html; charset=utf-8", text.encode(), page_headers)
 
 
@@ -55,7 +55,7 @@ def render_page(view: PageView) -> str:
 
 
 @cache
-def headers() -> Mapping[str, str]:
+def security_headers() -> Mapping[str, str]:
     """Return the page's security headers, which allow only the page's own style and script."""
     policy = (
         "default-src 'none'",
@@ -132,4 +132,5 @@ def _backticks_to_code_tags(text: str) -> Markup:
 
 
 # Former names, which are released.
+headers = security_headers
 render = render_page

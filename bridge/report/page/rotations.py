@@ -46,7 +46,9 @@ def rotations_of(
     steps = _versions_in_use_over_time(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
     overlap = {window.rotation: TimeSpan(window.begin, window.end) for window in overlaps(steps)}
     return tuple(
-        _rotation(version, overlap.get(version.id), _writer_name(version.identity, paths))
+        _rotation_from_version(
+            version, overlap.get(version.id), _writer_name(version.identity, paths)
+        )
         for version in versions[:MAX_ROTATIONS_SHOWN]
     )
 
@@ -73,7 +75,9 @@ def _versions_in_use_over_time(
         yield LiveVersions(at, live, versions[max(live, default=0)].id, starts.get(at))
 
 
-def _rotation(version: SecretVersion, overlap: TimeSpan | None, writer: str) -> Rotation:
+def _rotation_from_version(
+    version: SecretVersion, overlap: TimeSpan | None, writer: str
+) -> Rotation:
     history = VersionHistory(version)
     return Rotation(
         version=version.identity.version,
@@ -134,7 +138,7 @@ def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
     times = sorted(
         {time for rotation in rotations for time in _event_times(rotation) if time < now} | {now}
     )
-    longest = max(len(_lane_label(rotation)) for rotation in rotations)
+    longest = max(len(_timeline_lane_label(rotation)) for rotation in rotations)
     axis = _time_axis(times, left=max(_LEFT, _LETTER_WIDTH * (longest + 1)))
     lanes = tuple(
         _timeline_lane(rotation, index, axis, now) for index, rotation in enumerate(rotations)
@@ -162,7 +166,7 @@ def _event_times(rotation: Rotation) -> list[float]:
     return [time for time in (*milestones, *bounds) if time]
 
 
-def _lane_label(rotation: Rotation) -> str:
+def _timeline_lane_label(rotation: Rotation) -> str:
     name = short_name(rotation.name, rotation.version)
     # The names of a secret's versions differ at the end.
     return name if len(name) <= _LONGEST_LABEL else f"…{name[1 - _LONGEST_LABEL :]}"
@@ -192,7 +196,9 @@ def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Ti
         if axis(until) > axis(since)
     )
     y = _TOP + _LANE_HEIGHT * index + (_LANE_HEIGHT - _BAR_HEIGHT) / 2
-    return TimelineLane(rotation.version, y, segments, rotation.aside, _lane_label(rotation))
+    return TimelineLane(
+        rotation.version, y, segments, rotation.aside, _timeline_lane_label(rotation)
+    )
 
 
 def _overlap_band(overlap: TimeSpan, index: int, axis: Axis, now: float) -> OverlapBand:

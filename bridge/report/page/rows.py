@@ -31,7 +31,7 @@ from bridge.report.page.view import (
     TaskCount,
     service_symbol,
 )
-from bridge.report.status.aliases import alias_lines
+from bridge.report.status.aliases import alias_summaries
 from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.table import do_not_revoke_warnings
 
@@ -108,7 +108,7 @@ def row_of(condition: Condition, scene: RowContext) -> Row:
         lease=_lease_lifetime_bar(condition, scene),
         quiet=standing == Attention.CURRENT or _is_shown_in_banner(condition, scene),
         moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
-        services=_worst_first(condition.services),
+        services=_services_sorted_worst_first(condition.services),
         setback=_quarantine_note(condition, scene),
         running_name=condition.running_name,
         vault_name=_name_of_vault_version(condition),
@@ -139,7 +139,7 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     history = VersionHistory(newest)
     failed = any(attempt.failed for attempt in history.attempts.values())
     text = f"{newest.name.short} {'failed' if failed else 'set aside'}"
-    if newest.id in context.world.swarm.live_ids:
+    if newest.id in context.world.swarm.secret_ids_of_live_tasks:
         return f"{text}, still in use"
     return f"{text}, rolled back" if history.reached_a_service else text
 
@@ -147,14 +147,16 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
 def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
     """Return the details of one secret, which are shown when its row is opened."""
     name, versions = condition.name, scene.versions_of(condition.name)
-    rotations = rotations_of(versions, scene.world.vault.paths, scene.world.swarm.live_ids)
+    rotations = rotations_of(
+        versions, scene.world.vault.paths, scene.world.swarm.secret_ids_of_live_tasks
+    )
     secret = scene.secrets.get(name)
     source = secret.source if secret else versions[0].identity.source if versions else None
     return SecretDetails(
         remedy="" if condition.state == State.ROLLING else next_step(condition),
         services=tuple(
             _service_details(condition, service, scene)
-            for service in _worst_first(condition.services)
+            for service in _services_sorted_worst_first(condition.services)
         ),
         rotations=rotations,
         timeline=timeline_of(rotations, scene.now),
@@ -163,7 +165,7 @@ def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
         marks=stored_notes_of(name, versions, scene.world.swarm),
         source=str(source) if source else "",
         link=vault_ui_url(scene.ui_address, source) if source else "",
-        aliases=alias_lines(name, scene.world.swarm, scene.desired.instance),
+        aliases=alias_summaries(name, scene.world.swarm, scene.desired.instance),
         still_needed=next(do_not_revoke_warnings([condition]), None),
     )
 
@@ -220,7 +222,9 @@ def _has_task_without_secret(condition: Condition, context: RowContext) -> bool:
 # --- services -------------------------------------------------------------------------------------
 
 
-def _worst_first(services: Iterable[ServiceCondition]) -> tuple[ServiceCondition, ...]:
+def _services_sorted_worst_first(
+    services: Iterable[ServiceCondition],
+) -> tuple[ServiceCondition, ...]:
     return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
 
 
@@ -279,7 +283,7 @@ def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBa
         return None
     versions = context.versions_of(condition.name)
     version = next((v for v in versions if v.identity.version == lease.version), None)
-    duration = _full_bar_seconds(lease, version, context) if version else 0.0
+    duration = _full_lifetime_bar_seconds(lease, version, context) if version else 0.0
     left = max(0.0, min(1.0, (lease.lease_ends - context.now) / duration)) if duration > 0 else None
     # Only leases are renewed; other credentials run down by design.
     low = (
@@ -288,7 +292,9 @@ def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBa
     return LifetimeBar(lease.lease_ends, left, low, static=lease.static, noun=lease.invalidated_by)
 
 
-def _full_bar_seconds(lease: LeaseCondition, version: SecretVersion, context: RowContext) -> float:
+def _full_lifetime_bar_seconds(
+    lease: LeaseCondition, version: SecretVersion, context: RowContext
+) -> float:
     """Return the seconds that a credential's full lifetime bar stands for; 0 if unknown.
 
     For a lease, that is the duration that the last renewal granted, not its whole lifetime.

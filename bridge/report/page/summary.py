@@ -60,7 +60,7 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
         return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
     world = bridge_state.seen.world
     if not rows and world is not None and vault_problem_message(world.vault):
-        return _vault_headline(world, "")
+        return _vault_unavailable_headline(world, "")
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Severity.WAITS, "No secret is configured.", text)
@@ -81,7 +81,7 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     """
     counts = Counter(row.standing for row in rows)
     if leader_report.world is not None and vault_problem_message(leader_report.world.vault):
-        return _vault_headline(leader_report.world, _counts_sentence(counts))
+        return _vault_unavailable_headline(leader_report.world, _counts_sentence(counts))
 
     tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Severity.GOOD)
     current = counts.pop(Attention.CURRENT, 0)
@@ -95,7 +95,7 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
 
 
-def _vault_headline(world: World, detail: str) -> Headline:
+def _vault_unavailable_headline(world: World, detail: str) -> Headline:
     if is_first_read_pending(world.vault):
         return Headline(Severity.MOVES, "The first look at Vault is under way.", detail)
     text = "Vault cannot be used. Services keep the credentials they have."
@@ -138,7 +138,9 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
         text = f"{message}.{age_note} It is tried again; services keep what they have."
         yield Banner(Severity.BAD, "The last cycle failed", text)
     if bridge_state.vitals.outage:
-        yield from _outage_deadline_banners(bridge_state.vitals.outage, bridge_state.now)
+        yield from _credential_expiry_banners_in_outage(
+            bridge_state.vitals.outage, bridge_state.now
+        )
     if bridge_state.refused:
         text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
         yield Banner(Severity.BAD, "The new configuration is invalid", text)
@@ -158,7 +160,7 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
 _MOST_DEADLINES = 10
 
 
-def _outage_deadline_banners(outage: Outage, now: float) -> Iterator[Banner]:
+def _credential_expiry_banners_in_outage(outage: Outage, now: float) -> Iterator[Banner]:
     """Yield banners for the credentials that expire soonest while the swarm is unreachable."""
     earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
     for at, name in earliest:

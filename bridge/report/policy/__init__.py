@@ -9,7 +9,7 @@ from bridge.report.policy.rules import (
     custody_policy_name,
     lease_rules,
     login_command,
-    login_role,
+    login_role_path,
     needed_lease_rules,
     own_token_rules,
     pipeline_hcl,
@@ -50,6 +50,7 @@ __all__ = [
 
 
 # Former names, which are released.
+login_role = login_role_path
 creds_rules = credential_issuing_rules
 commands = setup_commands
 custody_name = custody_policy_name

@@ -53,11 +53,11 @@ def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterab
     if version.leased is None or version.leased.ended:
         return ()
     if role := version.lease_role:
-        return *_read_role_and_revoke_rules(role), *existing_lease_rules(vault)
-    return _read_role_and_revoke_rules(version.identity.source)
+        return *_rules_to_read_role_and_revoke(role), *existing_lease_rules(vault)
+    return _rules_to_read_role_and_revoke(version.identity.source)
 
 
-def _read_role_and_revoke_rules(source: Source) -> Iterator[Rule]:
+def _rules_to_read_role_and_revoke(source: Source) -> Iterator[Rule]:
     for rule in kind_of(source).rules(source):
         reads_role = rule.capabilities == ("read",) and _ROLE_PATHS.fullmatch(rule.path)
         if reads_role or rule.path == f"{source.mount}/revoke":

@@ -124,11 +124,13 @@ def token_role_rule(vault: VaultSettings) -> Rule | None:
     if vault.custody is None:
         return None
     return Rule(
-        _token_role_write(vault).path, ("read",), "let `vault-bridge check` read the token role"
+        _custody_token_role_write(vault).path,
+        ("read",),
+        "let `vault-bridge check` read the token role",
     )
 
 
-def _token_role_write(vault: VaultSettings) -> VaultWrite:
+def _custody_token_role_write(vault: VaultSettings) -> VaultWrite:
     assert vault.custody  # noqa: S101 - there is a token role only where it is configured
     path = f"auth/token/roles/{vault.custody.token_role}"
     return VaultWrite.of(path, allowed_policies=custody_policy_name(vault), **_TOKEN_ROLE)
@@ -136,7 +138,7 @@ def _token_role_write(vault: VaultSettings) -> VaultWrite:
 
 def token_role_command(vault: VaultSettings) -> str:
     """Return the command that creates the custody token role."""
-    return _token_role_write(vault).command
+    return _custody_token_role_write(vault).command
 
 
 def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
@@ -206,7 +208,7 @@ def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
     )
 
 
-def policy_parts(
+def bridge_token_policies(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> dict[str, str]:
     """Return the HCL of the policies for the bridge's token, by policy name.
@@ -278,7 +280,7 @@ def _policy_texts_by_name(
 def policies(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> dict[str, str]:
     """Return the HCL of the policies for the bridge's token and for custody tokens, by name."""
     custody = custody_hcl(desired, vault)
-    return policy_parts(desired, vault, kept) | (
+    return bridge_token_policies(desired, vault, kept) | (
         {custody_policy_name(vault): custody} if custody else {}
     )
 
@@ -330,7 +332,7 @@ def pipeline_hcl(desired: Desired, vault: VaultSettings) -> str:
     name = pipeline_policy_name(vault)
     commands = (
         f"vault-bridge policy --pipeline | vault policy write {name} -",
-        *_custody_commands(vault),
+        *_custody_token_setup_commands(vault),
     )
     metas = (f"-metadata=bridge={desired.instance} -metadata=secret={s.name}" for s in leased)
     create = encode.shell("vault", "token", "create", f"-role={vault.custody.token_role}")
@@ -347,13 +349,15 @@ def setup_commands(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> tuple[str, ...]:
     """Return the shell commands that write the bridge's policies, and create its role or token."""
-    names = list(policy_parts(desired, vault, kept))
+    names = list(bridge_token_policies(desired, vault, kept))
     first = (
         f"vault-bridge policy{f' --part {n}' if names[1:] else ''} | vault policy write {name} -"
         for n, name in enumerate(names, 1)
     )
     custody = (
-        _custody_commands(vault) if vault.custody and credential_issuing_rules(desired) else ()
+        _custody_token_setup_commands(vault)
+        if vault.custody and credential_issuing_rules(desired)
+        else ()
     )
     login = (*enable_approle_commands(vault), login_command(desired, vault, kept))
     return *namespace_commands(vault), *first, *custody, *login
@@ -380,7 +384,7 @@ def namespace_commands(vault: VaultSettings) -> tuple[str, ...]:
     return f"export VAULT_NAMESPACE={namespace}", f"export BAO_NAMESPACE={namespace}"
 
 
-def _custody_commands(vault: VaultSettings) -> tuple[str, str]:
+def _custody_token_setup_commands(vault: VaultSettings) -> tuple[str, str]:
     policy = f"vault-bridge policy --custody | vault policy write {custody_policy_name(vault)} -"
     return policy, token_role_command(vault)
 
@@ -396,11 +400,11 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
         VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in by_name.items()
     ]
     if vault.custody and credential_issuing_rules(desired):
-        vault_writes.append(_token_role_write(vault))
+        vault_writes.append(_custody_token_role_write(vault))
     if vault.auth.secret_id:
         vault_writes.append(VaultWrite.of(f"sys/auth/{vault.auth.mount}", type=vault.auth.key))
-        fields = _login_fields(desired, vault)
-        vault_writes.append(VaultWrite.of(login_role(vault), **fields))
+        fields = _login_role_fields(desired, vault)
+        vault_writes.append(VaultWrite.of(login_role_path(vault), **fields))
     return tuple(vault_writes)
 
 
@@ -410,19 +414,19 @@ _PERIOD_WITH_LEASES = "168h"
 """Period of a token that owns or renews leases: it must outlast a weekend without Vault."""
 
 
-def login_role(vault: VaultSettings) -> str:
+def login_role_path(vault: VaultSettings) -> str:
     """Return the API path of the role that the bridge logs in as; empty with a token file."""
     return vault.auth.role_path(vault.policy)
 
 
-def _login_fields(
+def _login_role_fields(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> dict[str, str]:
     """Return the fields of the Vault role that the bridge logs in as, for any auth method."""
     # Without a custody token role, the bridge's own logins own the leases and must not expire.
     is_periodic = bool(credential_issuing_rules(desired)) and vault.custody is None
     return {
-        "token_policies": ",".join(policy_parts(desired, vault, kept)),
+        "token_policies": ",".join(bridge_token_policies(desired, vault, kept)),
         "token_no_default_policy": "true",
         "token_type": "service",
         **({"token_period": _PERIOD_WITH_LEASES} if is_periodic else {"token_ttl": "20m"}),
@@ -435,15 +439,17 @@ def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] =
 
     If the bridge uses a token file, the command creates a token instead.
     """
-    fields = _login_fields(desired, vault, kept)
+    fields = _login_role_fields(desired, vault, kept)
     if not vault.auth.logs_in:
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
         period = _PERIOD_WITH_LEASES if credential_issuing_rules(desired) else "24h"
         return f"vault token create {policy_flags} -no-default-policy -orphan -period={period}"
-    return VaultWrite.of(login_role(vault), **fields).command
+    return VaultWrite.of(login_role_path(vault), **fields).command
 
 
 # Former names, which are released.
+policy_parts = bridge_token_policies
+login_role = login_role_path
 creds_rules = credential_issuing_rules
 custody_name = custody_policy_name
 pipeline_name = pipeline_policy_name

@@ -10,7 +10,11 @@ from collections.abc import Iterator, Sequence
 
 from bridge import encode
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, VaultSettings, name_in_vault
+from bridge.model.configuration.settings import (
+    DEFAULT_NAME_IN_VAULT,
+    VaultSettings,
+    vault_policy_and_role_name,
+)
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy
 from bridge.report.policy.rules import (
@@ -18,7 +22,7 @@ from bridge.report.policy.rules import (
     custody_policy_name,
     enable_approle_commands,
     login_command,
-    login_role,
+    login_role_path,
     namespace_commands,
     policies,
     token_role_command,
@@ -100,14 +104,15 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
 def _roles_to_check(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
     """Yield the path of each Vault role that the setup script writes, and what to check in it.
 
-    The second item holds the arguments for the script's shell function ``check_role``: the role's
-    field that lists policies, and the policy that it must list, as in ``token_policies NAME``.
+    The second item holds the arguments for the script's shell function ``check_role_ttls``: the
+    role's field that lists policies, and the policy that it must list, as in
+    ``token_policies NAME``.
     """
     if vault.custody and credential_issuing_rules(desired):
         path = f"auth/token/roles/{vault.custody.token_role}"
         yield path, f"allowed_policies {custody_policy_name(vault)}"
-    if login_role(vault):
-        yield login_role(vault), f"token_policies {vault.policy}"
+    if login_role_path(vault):
+        yield login_role_path(vault), f"token_policies {vault.policy}"
 
 
 def _login_setup_lines(
@@ -115,7 +120,7 @@ def _login_setup_lines(
 ) -> Iterator[str]:
     """Yield the commands for the role that the bridge logs in as."""
     command = login_command(desired, vault, kept)
-    role = login_role(vault)
+    role = login_role_path(vault)
     if role:
         command = f"checked {command}"
     if not vault.auth.secret_id:
@@ -139,7 +144,7 @@ def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[
     the default name. An existing installation may be using the default name, so the comments tell
     its operator to set ``vault.policy``.
     """
-    if vault.policy == name_in_vault(instance) != DEFAULT_NAME_IN_VAULT:
+    if vault.policy == vault_policy_and_role_name(instance) != DEFAULT_NAME_IN_VAULT:
         yield (
             f"# If this bridge already uses the policy {DEFAULT_NAME_IN_VAULT}, set `vault.policy: "
             f"{DEFAULT_NAME_IN_VAULT}` first"

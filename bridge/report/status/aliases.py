@@ -53,7 +53,7 @@ class AliasSummary:
         return "; ".join(parts)
 
 
-def alias_lines(name: str, swarm: SwarmView, instance: str) -> tuple[AliasSummary, ...]:
+def alias_summaries(name: str, swarm: SwarmView, instance: str) -> tuple[AliasSummary, ...]:
     """Return a secret's aliases sorted by name, including those that are no longer configured."""
     lines = []
     for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
@@ -77,7 +77,7 @@ def services_restarted_by_next_deploy(name: str, swarm: SwarmView, instance: str
     The deploy moves them from a versioned Docker secret back to the alias that the stack file
     names.
     """
-    lines = alias_lines(name, swarm, instance)
+    lines = alias_summaries(name, swarm, instance)
     return sorted({service for line in lines for service in line.restarts})
 
 
@@ -85,7 +85,7 @@ def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dic
     """Add each secret's aliases to the output of ``status --json``, under the key ``aliases``."""
     secrets = []
     for secret in status["secrets"]:
-        lines = alias_lines(secret["name"], swarm, instance)
+        lines = alias_summaries(secret["name"], swarm, instance)
         secrets.append(secret | {"aliases": [_alias_json(line) for line in lines]})
     return status | {"secrets": secrets}
 
@@ -100,4 +100,5 @@ def _alias_json(line: AliasSummary) -> dict[str, Any]:
 
 
 # Former names, which are released.
+alias_lines = alias_summaries
 AliasLine = AliasSummary

@@ -39,10 +39,10 @@ def stored_notes_of(
 
     The notes about the whole secret come first, and then those about each version.
     """
-    return (*_operator_notes(name, swarm), *_version_notes(versions, swarm))
+    return (*_notes_on_whole_secret(name, swarm), *_notes_on_versions(versions, swarm))
 
 
-def _operator_notes(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
+def _notes_on_whole_secret(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
     if pause := pause_of(swarm.pauses, name):
         scope = "all secrets" if "" in swarm.pauses else "this secret"
         yield StoredNote(
@@ -82,7 +82,7 @@ def _operator_name(name: str) -> str:
     return f"Operator {name}" if name else "Operator"
 
 
-def _version_notes(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
+def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
     for version in without_quarantines_from_adoption(tuple(versions)):
         label = str(version.name)
         if (request := version.asked) and not version.is_quarantined_for_all:

@@ -20,7 +20,7 @@ from bridge.report.instance_holds import (
 from bridge.report.next_step import (
     affected_services,
     step_sentences,
-    with_deadline,
+    with_credential_expiry_sentence,
 )
 from bridge.report.terminal.rows import abbreviated_list
 
@@ -45,7 +45,7 @@ class _Message:
         return f"{name} on {abbreviated_list(self.services)}"
 
     @property
-    def needs_action(self) -> bool:
+    def may_have_next_steps(self) -> bool:
         """Whether the secret's next steps may be printed below this message."""
         if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
@@ -126,11 +126,15 @@ def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> lis
     )
     conditions = tuple(with_refused_content_as_cause(condition, holds) for condition in conditions)
     own = chain(*map(_messages_of_condition, (*of_instance, *conditions)))
-    restore_warnings = chain(*map(_outranked_restore_warnings, conditions))
-    return [*own, *dict.fromkeys(_hold_messages(conditions, holds)), *restore_warnings]
+    restore_warnings = chain(*map(_hidden_warnings_about_restored_file, conditions))
+    return [
+        *own,
+        *dict.fromkeys(_messages_for_unmentioned_holds(conditions, holds)),
+        *restore_warnings,
+    ]
 
 
-def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
+def _hidden_warnings_about_restored_file(condition: Condition) -> Iterator[_Message]:
     """Yield the warning that a deploy removed a secret's file, and the bridge put the file back.
 
     It is yielded only if the secret's condition shows a more important problem instead. Otherwise
@@ -150,7 +154,7 @@ def _outranked_restore_warnings(condition: Condition) -> Iterator[_Message]:
 
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
-    by_secret = group_by_key((m.secret.name, m) for m in messages if m.needs_action)
+    by_secret = group_by_key((m.secret.name, m) for m in messages if m.may_have_next_steps)
     leading = {name: min(own, key=_sort_key_root_cause_first) for name, own in by_secret.items()}
     by_cause = group_by_key((message.cause, message) for message in messages)
     for (text, reason, _), alike in by_cause.items():
@@ -178,7 +182,7 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
     for condition in conditions:
         if sentences := step_sentences(condition, name=name, service=service):
             *lines, last = layout(sentences, name or condition.name)
-            lines.append(with_deadline(last, condition))
+            lines.append(with_credential_expiry_sentence(last, condition))
             names_by_lines.setdefault(tuple(lines), []).append(condition.name)
     for (first, *others), names in names_by_lines.items():
         yield (
@@ -188,7 +192,9 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
         yield from (f"    {line}" for line in others)
 
 
-def _hold_messages(conditions: Iterable[Condition], holds: Iterable[Hold]) -> Iterator[_Message]:
+def _messages_for_unmentioned_holds(
+    conditions: Iterable[Condition], holds: Iterable[Hold]
+) -> Iterator[_Message]:
     """Yield messages for the important holds that a secret's own message does not mention.
 
     A hold for a failed revocation is always important. If the secret is ``Degraded``, its message

@@ -22,7 +22,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.model.vault.view import NOT_QUERIED
-from bridge.report.status.aliases import alias_lines, services_restarted_by_next_deploy
+from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
 from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
@@ -97,7 +97,7 @@ def print_secret_details(
     print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
         "Also found": _outranked_finding_lines(condition, "\n".join(details)),
-        "Aliases": list(map(str, alias_lines(condition.name, swarm, instance))),
+        "Aliases": list(map(str, alias_summaries(condition.name, swarm, instance))),
         "Rolls": _rollout_history_lines(versions, swarm),
         "Marks": list(map(str, stored_notes_of(condition.name, versions, swarm))),
         "Credentials": lease_lines(condition, now, limits=True),
@@ -174,7 +174,7 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
             if identity.is_hand_made
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
-            _plain_version_state(version) + _unchanged_content_suffix(version),
+            _version_state_in_plain_words(version) + _unchanged_content_suffix(version),
             ", ".join(_services_using_version(version, swarm)) or "-",
         )
     return table
@@ -192,7 +192,7 @@ def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[st
     return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
-def _plain_version_state(version: SecretVersion) -> str:
+def _version_state_in_plain_words(version: SecretVersion) -> str:
     word = version_state(version)
     if word == _PARTLY_QUARANTINED:
         return (

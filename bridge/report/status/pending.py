@@ -41,7 +41,7 @@ def plan_as_shown_by_status(
     conditions, holds = [], list(plan.holds)
     for planned in plan.conditions:
         name = planned.name
-        shown = planned if leader else _held_if_bridge_needed(planned)
+        shown = planned if leader else _secret_as_shown_without_bridge(planned)
         request = requests.get(name)
         if request and not request.refused:
             shown = _with_pending_request(shown, request, leader, obstacles.get(name, ""))
@@ -52,12 +52,12 @@ def plan_as_shown_by_status(
     return replace(plan, conditions=tuple(conditions), holds=tuple(holds))
 
 
-def _held_if_bridge_needed(condition: Condition) -> Condition:
+def _secret_as_shown_without_bridge(condition: Condition) -> Condition:
     """Show a secret's rollouts as held if they cannot finish without a bridge.
 
     Call this only when no bridge runs.
     """
-    services = tuple(map(_service_held_if_bridge_needed, condition.services))
+    services = tuple(map(_service_as_shown_without_bridge, condition.services))
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:
         return condition  # a failure, or another hold, ranks higher
@@ -71,7 +71,7 @@ def _held_if_bridge_needed(condition: Condition) -> Condition:
     )
 
 
-def _service_held_if_bridge_needed(service: ServiceCondition) -> ServiceCondition:
+def _service_as_shown_without_bridge(service: ServiceCondition) -> ServiceCondition:
     if service.state != State.ROLLING or service.reason in _NEEDS_NO_BRIDGE:
         return service
     if service.reason == Reason.ROLLING and service.phase == Phase.BUSY:

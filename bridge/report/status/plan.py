@@ -159,7 +159,7 @@ def print_plan(
     rows = [
         *_change_rows(forecast.changes, verbose=verbose),
         *_service_rows(forecast.under_way, forecast, "…"),
-        *_waiting_rows(forecast),
+        *_waiting_secret_rows(forecast),
         *_held_rows(forecast, verbose=verbose),
         *_service_rows(forecast.failed, forecast, "x", FAILED),
         *_notice_rows(forecast),
@@ -253,7 +253,7 @@ def _service_rows(
             yield TerminalRow(" ", "", f"To do: {to_do}")
 
 
-def _waiting_rows(forecast: Forecast) -> Iterator[TerminalRow]:
+def _waiting_secret_rows(forecast: Forecast) -> Iterator[TerminalRow]:
     for condition in forecast.waiting:
         text = f"{condition.reason}: {condition.message}".rstrip(": ")
         yield TerminalRow("…", condition.name, text)
@@ -309,12 +309,12 @@ def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> TerminalRow:
 
 def _bookkeeping_rows(plan: Plan) -> Iterator[TerminalRow]:
     """Yield a row for each of the bridge's internal actions, which no service notices."""
-    for action in _actions(plan):
+    for action in _all_actions_in_plan(plan):
         if not is_shown_as_change(action):
             yield TerminalRow(".", action.summary, f"{action.reason}", "dim")
 
 
-def _actions(plan: Plan) -> Iterator[Action]:
+def _all_actions_in_plan(plan: Plan) -> Iterator[Action]:
     return (action for chain in plan.chains for action in chain)
 
 
@@ -327,7 +327,10 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     if forecast.changes:
         lines += [*_markdown_table(forecast.changes), ""]
     for title, rows in (
-        ("Under way", (*_service_rows(forecast.under_way, forecast), *_waiting_rows(forecast))),
+        (
+            "Under way",
+            (*_service_rows(forecast.under_way, forecast), *_waiting_secret_rows(forecast)),
+        ),
         ("Held", _held_rows(forecast, verbose=False)),
         ("Failed", _service_rows(forecast.failed, forecast)),
         ("To know", _notice_rows(forecast)),
@@ -377,15 +380,21 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
                 "message": action.why,
                 "why": action.why,
             }
-            for action in _actions(plan)
+            for action in _all_actions_in_plan(plan)
         ],
         "holds": [_hold_json(hold) for hold in plan.holds],
         "notices": [_hold_json(notice) for notice in plan.notices],
         "changes": [change_json(change) for change in forecast.changes],
         "held": [_hold_json(hold) for hold in forecast.holds],
-        "under_way": [_cause_json(secret, s.name, s) for secret, s in forecast.under_way]
-        + [_cause_json(c.name, "", c) for c in forecast.waiting if c.state == State.ROLLING],
-        "failed": [_cause_json(secret, s.name, s) for secret, s in forecast.failed],
+        "under_way": [
+            _reason_and_message_json(secret, s.name, s) for secret, s in forecast.under_way
+        ]
+        + [
+            _reason_and_message_json(c.name, "", c)
+            for c in forecast.waiting
+            if c.state == State.ROLLING
+        ],
+        "failed": [_reason_and_message_json(secret, s.name, s) for secret, s in forecast.failed],
         "counts": dict(forecast.counts),
         "estimated_seconds": ceil(forecast.duration),
     }
@@ -414,10 +423,10 @@ def change_json(change: Change) -> dict[str, Any]:
 
 
 def _hold_json(hold: Hold) -> dict[str, Any]:
-    return _cause_json(hold.secret, hold.service, hold)
+    return _reason_and_message_json(hold.secret, hold.service, hold)
 
 
-def _cause_json(
+def _reason_and_message_json(
     secret: str, service: str, cause: Hold | Condition | ServiceCondition
 ) -> dict[str, Any]:
     return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}

@@ -155,11 +155,11 @@ def print_status(
     if shown:
         # The lines below the table repeat each reason and each expiry.
         spare = ("CHANGED", "AGE", "TTL", *_EXPIRY_TITLES.values(), "REASON", "TASKS")
-        print_table(_table(shown, now, wide=wide), console, spare=spare)
+        print_table(_status_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
     lines = list(_omitted_secrets_lines(len(conditions) - len(shown), len(shown)))
     lines += overview_lines(conditions, holds)
-    lines += _outage_lines(conditions, holds, now)
+    lines += _vault_outage_lines(conditions, holds, now)
     for condition in shown:
         if condition.state != State.ROLLING:  # a rotation has its one line already
             lines += lease_lines(condition, now)
@@ -249,7 +249,7 @@ def _omitted_secrets_lines(count: int, shown: int) -> Iterator[str]:
         yield f"{which} up to date on all their services; `vault-bridge status --all` lists them."
 
 
-def _outage_lines(
+def _vault_outage_lines(
     conditions: Iterable[Condition], holds: Iterable[Hold], now: float
 ) -> Iterator[str]:
     """Yield up to two lines on an outage of Vault: the first lease to expire, and the next read."""
@@ -281,7 +281,7 @@ _BEFORE_EXPIRY = {
 }
 
 
-def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
+def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     """Return the table. It has a column for leases only if there are any."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     table.add_column("SECRET", overflow="fold")
@@ -297,7 +297,7 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
         right = title in ("AGE", "CHANGED", expiry_title)
         table.add_column(title, no_wrap=True, justify="right" if right else "left")
     for condition in conditions:
-        table.add_row(*_row(condition, now, leased=bool(endings), wide=wide))
+        table.add_row(*_secret_row_cells(condition, now, leased=bool(endings), wide=wide))
         for service in condition.services:
             table.add_row(
                 Text(f"  {service.name}"),
@@ -311,7 +311,9 @@ def _table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     return table
 
 
-def _row(condition: Condition, now: float, *, leased: bool, wide: bool) -> list[str | Text]:
+def _secret_row_cells(
+    condition: Condition, now: float, *, leased: bool, wide: bool
+) -> list[str | Text]:
     names = condition.version_names or map(VersionName, condition.versions)
     kept = " ".join(name.short for name in names) or "-"
     running = short_name(condition.running_name, condition.running_version)

@@ -98,13 +98,16 @@ def updated_progress(
         return replace(before, ended=(), created=(), leader=leader, trouble=error)
     plan, swarm = report.plan, report.world.swarm
     conditions = [c for c in plan.conditions if only in ("", c.name)]
-    services = _by_service(conditions)
+    services = _conditions_by_service(conditions)
     rolls = (
         {}
         if plan.finished
         else _rollout_progress_by_service(services, swarm, instance, before.rolls)
     )
-    turns, waits = _queued_services(services, rolls), _other_waiting_messages(conditions, rolls)
+    turns, waits = (
+        _services_waiting_for_their_turn(services, rolls),
+        _waiting_lines_besides_rollouts(conditions, rolls),
+    )
     if not (rolls or turns or waits) and plan.rolling:
         waits = tuple(_replaced_credential_lines(conditions))
     mirrored = {m.id: m for c in conditions for m in swarm.versions_of(instance, c.name)}
@@ -143,7 +146,7 @@ _ServiceConditions = Mapping[str, ServiceCondition]
 _Conditions = Mapping[str, _ServiceConditions]
 
 
-def _by_service(conditions: Collection[Condition]) -> _Conditions:
+def _conditions_by_service(conditions: Collection[Condition]) -> _Conditions:
     by_service: dict[str, dict[str, ServiceCondition]] = {}
     for condition in conditions:
         for service in condition.services:
@@ -163,7 +166,9 @@ def _rollout_progress_by_service(
     for name, conditions in services.items():
         service, condition = swarm.service_by_name.get(name), _most_relevant_condition(conditions)
         begun = (
-            _target_versions(service, conditions, swarm, instance) if service and condition else []
+            _versions_being_rolled_to(service, conditions, swarm, instance)
+            if service and condition
+            else []
         )
         if service and condition and begun:
             roll, former = _rollout_progress(service, condition, begun, swarm), before.get(name)
@@ -173,7 +178,7 @@ def _rollout_progress_by_service(
     return rolls
 
 
-def _target_versions(
+def _versions_being_rolled_to(
     service: Service, secrets: Collection[str], swarm: SwarmView, instance: str
 ) -> list[SecretVersion]:
     """Return the versions that a service is being rolled to.
@@ -227,7 +232,7 @@ def _most_relevant_condition(conditions: _ServiceConditions) -> ServiceCondition
     return max(unsynced, key=lambda c: c.state == State.ROLLING, default=None)
 
 
-def _failure_cause(conditions: _ServiceConditions) -> ServiceCondition | None:
+def _condition_explaining_failure(conditions: _ServiceConditions) -> ServiceCondition | None:
     """Return the condition that explains why a service's rollout did not succeed.
 
     A service has a condition for each of its secrets. One in the state ``Degraded`` is preferred.
@@ -266,7 +271,7 @@ def _finished_rolls(
         if current and (current.targets == roll.targets or not done):
             # Still rolling. A rollback or a newer version continues an unfinished roll as one.
             continue
-        worst = _failure_cause(services.get(name, {}))
+        worst = _condition_explaining_failure(services.get(name, {}))
         succeeded = done and not roll.back
         new = roll.desired if succeeded else roll.new
         note = "" if succeeded else "rolled back" if done else worst.reason if worst else "given up"
@@ -274,15 +279,17 @@ def _finished_rolls(
         yield replace(finished, note=note, ended=now, well=succeeded)
 
 
-def _queued_services(services: _Conditions, rolls: Collection[str]) -> tuple[str, ...]:
+def _services_waiting_for_their_turn(
+    services: _Conditions, rolls: Collection[str]
+) -> tuple[str, ...]:
     return tuple(
         name
         for name, conditions in services.items()
-        if name not in rolls and any(map(_is_queued, conditions.values()))
+        if name not in rolls and any(map(_waits_for_its_turn, conditions.values()))
     )
 
 
-def _is_queued(condition: ServiceCondition) -> bool:
+def _waits_for_its_turn(condition: ServiceCondition) -> bool:
     return condition.state == State.ROLLING and condition.reason in _QUEUED
 
 
@@ -290,7 +297,7 @@ _QUEUED = (Reason.WAITING_FOR_TURN, Reason.NEW_VERSION)
 """Reasons for which a service is rolled later, and not now."""
 
 
-def _other_waiting_messages(
+def _waiting_lines_besides_rollouts(
     conditions: Collection[Condition], rolls: Collection[str]
 ) -> tuple[str, ...]:
     """Return a line for each ``Rolling`` secret or service that the display does not yet show.
@@ -301,7 +308,7 @@ def _other_waiting_messages(
     for condition in conditions:
         rolling = [service for service in condition.services if service.state == State.ROLLING]
         for service in rolling:
-            if service.name not in rolls and not _is_queued(service):
+            if service.name not in rolls and not _waits_for_its_turn(service):
                 lines[service.message_with_name or f"{service.name}: {service.reason}"] = None
         if condition.state == State.ROLLING and not rolling:
             lines[f"{condition.name}: {condition.message or condition.reason}"] = None

@@ -13,9 +13,13 @@ from bridge.decide.commands.vault_requests import FIELDS_BY_COMMAND
 from bridge.decide.status.advice import (
     advice_for_unchecked_credential,
     advice_steps_for,
-    join_steps,
+    join_advice_steps,
 )
-from bridge.model.advice.sentences import operator_sentence, sentences_with_then_or, step_sentence
+from bridge.model.advice.sentences import (
+    sentences_with_then_or,
+    step_sentence,
+    step_sentence_with_command,
+)
 from bridge.model.advice.step import (
     Command,
     ReplaceIssuer,
@@ -26,13 +30,13 @@ from bridge.model.advice.step import (
     Wait,
     Write,
 )
-from bridge.model.advice.traits import SourceTrait, traits_of
+from bridge.model.advice.traits import SourceTrait, traits_of_source_type
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, ReasonFamily, State
 from bridge.model.versions.source import Source
-from bridge.report.next_step import sole_affected_service, with_deadline
+from bridge.report.next_step import sole_affected_service, with_credential_expiry_sentence
 from bridge.report.vault_status.explanation import ASK_OPERATORS
 from bridge.sources.pki.source import PkiRole
 
@@ -135,10 +139,10 @@ class VaultUserAdviser:
         is_stuck = bool(steps) and condition.state in (State.HELD, State.DEGRADED)
         # Each job and missing service is an obstacle, so `awaited` has the steps for this cause.
         is_obstacle = cause in (Reason.WOULD_RERUN, Reason.SERVICE_MISSING)
-        if (is_obstacle or not is_stuck) and (obstacle_steps := join_steps(awaited)):
+        if (is_obstacle or not is_stuck) and (obstacle_steps := join_advice_steps(awaited)):
             is_warned = cause is not None and cause.family == ReasonFamily.DEPLOY
             warning_steps = steps if is_warned else ()
-            return self.advice_from_steps(join_steps((obstacle_steps, warning_steps)), None)
+            return self.advice_from_steps(join_advice_steps((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
             return self.advice_from_steps(advice_for_unchecked_credential(condition), None)
         return self.advice_from_steps(steps, cause)
@@ -156,14 +160,14 @@ class VaultUserAdviser:
 
         def sentence_of(step: Step) -> str:
             nonlocal addressed
-            before, addressed = addressed, self._who_must_act(step)
-            text = self._sentence_with_vault_command(step) or operator_sentence(
+            before, addressed = addressed, self._whom_to_ask_for_step(step)
+            text = self._sentence_with_vault_command(step) or step_sentence_with_command(
                 step, condition.name, service
             )
             return f"ask {addressed} to {text}" if addressed not in ("", before) else text
 
         *lines, last = sentences_with_then_or(steps, sentence_of)
-        lines.append(with_deadline(last, condition))
+        lines.append(with_credential_expiry_sentence(last, condition))
         if cause and _must_warn_against_revoking(cause, condition):
             lines.append(KEEP_FORMER_VALUE)
         needed = [step for step in steps if not step.optional]
@@ -171,21 +175,21 @@ class VaultUserAdviser:
         return Advice(". ".join(lines), brief, tuple(lines))
 
     def _short_step_text(self, step: Step) -> str:
-        if self._who_must_act(step):
+        if self._whom_to_ask_for_step(step):
             is_in_vault = step.by == Owner.VAULT
             return "ask Vault's administrators" if is_in_vault else "ask the swarm's operators"
         if isinstance(step.action, Wait):
             return "wait"
         return _RERUN_PIPELINE if self._is_write_by_pipeline(step) else step.text
 
-    def _who_must_act(self, step: Step) -> str:
+    def _whom_to_ask_for_step(self, step: Step) -> str:
         """Return whom to ask for a step; empty if a user with access only to Vault can take it."""
         if isinstance(step.action, Wait) or self._sentence_with_vault_command(step):
             return ""
         return _OWNER_NAMES.get(step.by, "")
 
     def _is_write_by_pipeline(self, step: Step) -> bool:
-        return isinstance(step.action, Write) and SourceTrait.PIPELINE in traits_of(
+        return isinstance(step.action, Write) and SourceTrait.PIPELINE in traits_of_source_type(
             self.condition.kind
         )
 
@@ -202,7 +206,7 @@ class VaultUserAdviser:
                 return f"{text}: it writes a new lease to {source}"
             case Write(corrects):
                 # `put` would drop the path's other fields, and `patch` needs a current version.
-                command = "put" if _lacks_current_version(self.condition) else "patch"
+                command = "put" if _is_path_or_version_missing_in_vault(self.condition) else "patch"
                 text = step_sentence(step, f"{_vault_kv_command(command, source)} @fields.json")
                 if corrects and self.good:
                     restore = _vault_kv_command("rollback", source, f"-version={self.good}")
@@ -230,7 +234,9 @@ class VaultUserAdviser:
         if self.requests is None or command.name not in FIELDS_BY_COMMAND:
             return None
         flags = [f"{command.flag.replace('-', '_')}=true"] if command.flag else []
-        is_numbered = bool(condition.kind) and SourceTrait.WRITTEN in traits_of(condition.kind)
+        is_numbered = bool(condition.kind) and SourceTrait.WRITTEN in traits_of_source_type(
+            condition.kind
+        )
         if command.name == "approve" and is_numbered and not command.for_all:
             # Name the version, so that the request cannot approve a later, unreviewed one.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
@@ -254,7 +260,7 @@ def _reason_to_advise_on(condition: Condition, gates: list[Reason]) -> Reason | 
     return Reason.OVERDUE if condition.overdue else condition.reason
 
 
-def _lacks_current_version(condition: Condition) -> bool:
+def _is_path_or_version_missing_in_vault(condition: Condition) -> bool:
     reasons = {condition.reason, condition.cause, condition.root_reason}
     return not reasons.isdisjoint((Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED))
 

@@ -70,10 +70,12 @@ class ChangeTracker:
             return None
         before, former_plan = latest
         keys.update(keys_of_changed_inputs(before, after), _keys_changed_in_plan(former_plan, plan))
-        keys.update(self._paths_with_deletion_between(before.vault.as_of, world.vault.as_of))
+        keys.update(self._paths_with_version_deleted_between(before.vault.as_of, world.vault.as_of))
         if world.swarm.as_of != before.swarm.as_of:
             keys.update(
-                _time_dependent_keys(world, plan, min(before.swarm.as_of, world.swarm.as_of))
+                _keys_whose_status_depends_on_time(
+                    world, plan, min(before.swarm.as_of, world.swarm.as_of)
+                )
             )
         touched = self._links.group_of(keys, at_rest=lambda _: True)
         return touched | LinkedObjects(
@@ -96,7 +98,7 @@ class ChangeTracker:
             if times:
                 self._deletion_times[source] = times
 
-    def _paths_with_deletion_between(self, earlier: float, later: float) -> Iterator[Source]:
+    def _paths_with_version_deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
         """Yield the KV paths with a version whose deletion time lies between the two times.
 
         ``delete_version_after`` hides a version at that time, without any change to the metadata.
@@ -117,7 +119,7 @@ def _keys_changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
     yield from before.unconfirmed ^ after.unconfirmed
 
 
-def _time_dependent_keys(world: World, plan: Plan, since: float) -> Iterator[Key]:
+def _keys_whose_status_depends_on_time(world: World, plan: Plan, since: float) -> Iterator[Key]:
     """Yield the keys of the services and secrets whose status may change as time passes.
 
     These are the services with a task that started, failed or exited recently, and the secrets with

@@ -46,18 +46,25 @@ def fully_rolled_out_version(
     Args:
         versions: The secret's versions, newest first.
     """
-    used = [m for m in versions if m.id in swarm.services_by_secret or m.id in swarm.live_ids]
+    used = [
+        m
+        for m in versions
+        if m.id in swarm.services_by_secret or m.id in swarm.secret_ids_of_live_tasks
+    ]
     used = used or [version for version in versions if not version.outlived][:1]
-    if len(used) != 1 or _completion_is_in_doubt(condition, used[0], swarm):
+    if len(used) != 1 or _is_rollout_success_in_doubt(condition, used[0], swarm):
         return None
     healthy = (
-        _is_healthy(s, rollouts) and _runs_version(s, used[0], swarm, rollouts.get(s.name))
+        _is_service_healthy_and_not_rolling(s, rollouts)
+        and _service_fully_runs_version(s, used[0], swarm, rollouts.get(s.name))
         for s in condition.services
     )
     return used[0] if all(healthy) else None
 
 
-def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatus]) -> bool:
+def _is_service_healthy_and_not_rolling(
+    condition: ServiceCondition, rollouts: Mapping[str, RolloutStatus]
+) -> bool:
     rollout = rollouts.get(condition.name)
     if rollout and (rollout.unhealthy or rollout.phase == Phase.UNKNOWN):
         return False
@@ -65,7 +72,9 @@ def _is_healthy(condition: ServiceCondition, rollouts: Mapping[str, RolloutStatu
     return condition.state != State.ROLLING and not may_fail
 
 
-def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm: SwarmView) -> bool:
+def _is_rollout_success_in_doubt(
+    condition: Condition, version: SecretVersion, swarm: SwarmView
+) -> bool:
     request = swarm.wishes.get(condition.name)
     rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
     if must_wait_until_version_is_confirmed(version, swarm):
@@ -78,7 +87,7 @@ def _completion_is_in_doubt(condition: Condition, version: SecretVersion, swarm:
     return rollback or swarm.has_unparsed_objects or version.quarantined or may_be_invalid
 
 
-def _runs_version(
+def _service_fully_runs_version(
     condition: ServiceCondition,
     version: SecretVersion,
     swarm: SwarmView,
@@ -183,7 +192,7 @@ def replaced_version_number(
 def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
     if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
         return True
-    return version.id in swarm.aliased_ids and version.id != complete.id
+    return version.id in swarm.version_ids_held_by_aliases and version.id != complete.id
 
 
 def state_of_value_before_rotation(
@@ -215,7 +224,11 @@ def versions_not_yet_revocable(
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = version_ids_with_needed_value(complete, others, swarm, swarm.as_of)
-    return [version for version in others if not _is_retired(version, complete, needed)]
+    return [
+        version
+        for version in others
+        if not _is_former_version_no_longer_needed(version, complete, needed)
+    ]
 
 
 def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, ...]:
@@ -239,7 +252,9 @@ def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersio
     return set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
 
 
-def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collection[str]) -> bool:
+def _is_former_version_no_longer_needed(
+    version: SecretVersion, complete: SecretVersion, needed: Collection[str]
+) -> bool:
     if version.leased:
         stays_valid = version.leased.unrevocable or not complete.identity.source.revokes
         return bool(version.leased.ended or (version.leased.retiring and stays_valid))
@@ -249,7 +264,9 @@ def _is_retired(version: SecretVersion, complete: SecretVersion, needed: Collect
     return bool(version.unused) or never_marked
 
 
-def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool:
+def is_failure_report_awaiting_rollback(
+    failed: SecretVersion, swarm: SwarmView, plan: Plan
+) -> bool:
     """Return whether a KV version's failure is kept out of its status until services roll back.
 
     Once the failure is reported, ``wait`` advises a return to the former value. That value may have
@@ -270,7 +287,7 @@ def awaits_rollback(failed: SecretVersion, swarm: SwarmView, plan: Plan) -> bool
         versions = swarm.versions_of(failed.instance, failed.secret)
         users = (user for v in versions for user in swarm.services_by_secret.get(v.id, ()))
         return any(_is_rolling_back(plan.rollouts.get(user.name)) for user in users)
-    services = map(swarm.service_by_id.get, failed.failed_services)
+    services = map(swarm.service_by_id.get, failed.failed_service_ids)
     return all(each and _is_rolling_back(plan.rollouts.get(each.name)) for each in services)
 
 

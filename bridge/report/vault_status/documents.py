@@ -112,7 +112,8 @@ class SecretStatus:
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
-        unchecked: Why ``precheck`` does not test the credential in use, see ``UncheckedCause``.
+        unchecked: Why ``precheck`` does not test the credential in use, see
+            ``WhyCredentialIsUnchecked``.
         next_step: The first step of ``to_do`` in a few words; None from an older bridge.
         steps: ``to_do`` with each step as a line; empty from an older bridge.
     """
@@ -296,7 +297,7 @@ _T = TypeVar("_T")
 
 
 def pack_as_string(data: object) -> dict[str, str]:
-    """Serialize a document into a single string field, a form that ``parse`` accepts too.
+    """Serialize a document into one string field, which ``parse_status_document`` accepts too.
 
     Many separate strings are a problem: OpenBao refuses a request with over 1,000 of them, and
     Vault's audit log stores a hash for each.
@@ -304,23 +305,24 @@ def pack_as_string(data: object) -> dict[str, str]:
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
 
 
-def parse(kind: type[_T], data: object) -> _T | None:
+def parse_status_document(kind: type[_T], data: object) -> _T | None:
     """Parse data from Vault as a document of the type ``kind``; None if the data does not fit."""
     try:
         if isinstance(data, dict) and _PACKED in data:
             data = json.loads(str(data[_PACKED]))
-        document: _T = _adapter(kind).validate_python(data)  # type: ignore[arg-type]
+        document: _T = _pydantic_adapter(kind).validate_python(data)  # type: ignore[arg-type]
     except (ValueError, RecursionError):
         return None
     return document
 
 
 @cache
-def _adapter(kind: type) -> TypeAdapter[Any]:
+def _pydantic_adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
 
 
 # Former names, which are released.
+parse = parse_status_document
 Row = SecretRow
 Page = RowPage
 Heartbeat = HeartbeatDocument

@@ -9,7 +9,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.source import HAND_MADE_VERSION
-from bridge.model.versions.version_name import name_version
+from bridge.model.versions.version_name import display_name_of_version
 from bridge.report.vault_status.completion import ids_with_same_value
 from bridge.report.vault_status.documents import FreedValue
 
@@ -36,7 +36,7 @@ def values_made_revocable_by(
         ]
     else:
         recorded = []
-        further = _last_retired_versions(complete, good)
+        further = _most_recently_replaced_versions(complete, good)
     entries = (*recorded, *(version.as_replaced_version(complete.identity) for version in further))
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
@@ -48,7 +48,7 @@ def values_made_revocable_by(
     return tuple(dict.fromkeys(freed))
 
 
-def _last_retired_versions(
+def _most_recently_replaced_versions(
     complete: SecretVersion, good: Sequence[SecretVersion]
 ) -> list[SecretVersion]:
     """Return the newest replaced version, and any older ones declared unused at the same time.
@@ -72,7 +72,7 @@ def _as_revocable_value(
     if entry.number is None:
         text = f"{entry.docker_name} (its number no longer applies in Vault)"
     else:
-        name = name_version(
+        name = display_name_of_version(
             complete.secret,
             entry.number,
             entry.docker_name,

@@ -60,7 +60,9 @@ def listing_from_pages(
     """
     is_vouched_for = instance.heartbeat and instance.heartbeat.pages == len(pages)
     rows = (row for page in pages for row in page.rows)
-    return _listing(name, instance, rows, None if is_vouched_for else UPDATING)
+    return _listing_checked_against_heartbeat(
+        name, instance, rows, None if is_vouched_for else UPDATING
+    )
 
 
 def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceListing:
@@ -83,12 +85,12 @@ def listing_from_documents(name: str, instance: InstanceDocuments) -> InstanceLi
         )
         rows.append(row)
     is_whole = index and heartbeat and heartbeat.confirms_up_to_date(INDEX)
-    return _listing(
+    return _listing_checked_against_heartbeat(
         name, instance, rows, None if is_whole else outdated_document_verdict(heartbeat, INDEX)
     )
 
 
-def _listing(
+def _listing_checked_against_heartbeat(
     name: str, instance: InstanceDocuments, rows: Iterable[SecretRow], doubt: WaitVerdict | None
 ) -> InstanceListing:
     heartbeat, absence = instance.heartbeat, absent_bridge_verdict(instance)

@@ -121,8 +121,17 @@ def print_listings(listings: Sequence[InstanceListing], console: Console, now: f
 def _table_cells(listing: InstanceListing, row: SecretRow, now: float) -> dict[str, str]:
     created = parse_seconds_or_none(row.created or "")
     age = rounded_duration_text(now - created) if created else ""
-    cells = (listing.name, row.secret, row.source, _versions_text(row), age, _state_text(row))
-    return dict(zip(_TITLES, (*cells, _expiry_text(row, now), _next_step(row, now)), strict=True))
+    cells = (
+        listing.name,
+        row.secret,
+        row.source,
+        _running_and_vault_version_text(row),
+        age,
+        _state_text(row),
+    )
+    return dict(
+        zip(_TITLES, (*cells, _expiry_text(row, now), _next_step_cell(row, now)), strict=True)
+    )
 
 
 def _styled_cell(cell: tuple[str, str], row: SecretRow) -> Text:
@@ -137,7 +146,7 @@ def _state_style(row: SecretRow) -> str:
     return HELD if code == Exit.HELD else FAILED
 
 
-def _versions_text(row: SecretRow) -> str:
+def _running_and_vault_version_text(row: SecretRow) -> str:
     """Return the running version, and Vault's version if that differs: ``v1 -> v2``."""
     versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
     names = (VersionName(number, name).short for number, name in versions if number is not None)
@@ -160,7 +169,7 @@ def _expiry_text(row: SecretRow, now: float) -> str:
     return "now" if expires > now - 60 else "expired"  # it may be rounded down to the minute
 
 
-def _next_step(row: SecretRow, now: float) -> str:
+def _next_step_cell(row: SecretRow, now: float) -> str:
     if row.next_step:
         return row.next_step
     if row.state in (ABSENT, UNCONFIRMED):

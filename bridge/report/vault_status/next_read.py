@@ -55,7 +55,7 @@ def with_time_of_next_vault_read(
         return verdict
     pace = f"reads the path every {duration_text(period)}"
 
-    if verdict.result == WaitResult.HELD and _has_read_error(instance, secret):
+    if verdict.result == WaitResult.HELD and _is_held_by_vault_read_error(instance, secret):
         due = ceil(started + period)
         if instance.now > due + _MAX_REPORT_DELAY:
             return verdict
@@ -71,7 +71,7 @@ def with_time_of_next_vault_read(
     return verdict
 
 
-def _has_read_error(instance: InstanceDocuments, secret: str) -> bool:
+def _is_held_by_vault_read_error(instance: InstanceDocuments, secret: str) -> bool:
     if status := instance.secrets.get(secret):
         return status.reason in _READ_ERRORS or status.cause in _READ_ERRORS
     # Without a document, it is a path that a tree does not mirror yet.

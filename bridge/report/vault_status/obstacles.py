@@ -49,7 +49,7 @@ class Obstacle:
     steps: Steps = field(default=(), kw_only=True)
 
 
-def _obstacle(text: str, *steps: Step, holds: bool = False) -> Obstacle:
+def _obstacle_with_steps(text: str, *steps: Step, holds: bool = False) -> Obstacle:
     return Obstacle(text, format_steps(steps), holds, steps=steps)
 
 
@@ -60,14 +60,14 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
     """
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
-        yield _obstacle(f"the listed service {name} does not exist", *steps, holds=True)
+        yield _obstacle_with_steps(f"the listed service {name} does not exist", *steps, holds=True)
     for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
         if job.state == State.ROLLING:
             yield Obstacle(f"{job.name} is updated and scaled to 0 once it has finished")
         elif job.name in swarm.service_by_name:
             text = f"{job.name} is not updated, since that would run it again"
             steps = advice_steps_for(condition, Reason.WOULD_RERUN, service=job.name)
-            yield _obstacle(text, *steps, holds=True)
+            yield _obstacle_with_steps(text, *steps, holds=True)
 
 
 def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -77,7 +77,7 @@ def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iter
     """
     for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
         if note := scaled_to_zero_message(job, swarm):
-            yield _obstacle(note, *steps_to_run_job(job, swarm))
+            yield _obstacle_with_steps(note, *steps_to_run_job(job, swarm))
 
 
 def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -94,7 +94,7 @@ def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Itera
         text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
         check = Step(f"read the log of {name} before anything is revoked")
         declare, alternative = steps_to_declare_kind(name)
-        yield _obstacle(text, check, replace(declare, then=True), alternative)
+        yield _obstacle_with_steps(text, check, replace(declare, then=True), alternative)
 
 
 def obstacles_from_zero_replicas(
@@ -119,7 +119,7 @@ def obstacles_from_zero_replicas(
             f"no task has run {newest.name} for a whole bake, "
             f"and {abbreviated_list(names)} is scaled to 0"
         )
-        yield _obstacle(text, Step(f"scale {abbreviated_list(names)} up"), holds=True)
+        yield _obstacle_with_steps(text, Step(f"scale {abbreviated_list(names)} up"), holds=True)
 
 
 def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -158,13 +158,13 @@ def former_version_obstacles(
     """
     if swarm.has_unparsed_objects:
         for hold in unparsed_object_holds(swarm):
-            yield _obstacle(hold.message, *USUAL_STEPS[hold.reason])
+            yield _obstacle_with_steps(hold.message, *USUAL_STEPS[hold.reason])
     tasks = (task for version in former for task in swarm.tasks_by_secret.get(version.id, ()))
     # The tasks of a node that was removed are orphaned in a moment.
     nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
     for name, node_id in sorted(nodes.items()):
         remove = Shell(("docker", "node", "rm", "--force", node_id))
-        yield _obstacle(
+        yield _obstacle_with_steps(
             f"tasks on the node {name}, which is down, may still use it",
             Step(f"bring the node {name} back"),
             Step("remove it", remove, when="it is switched off for good"),
@@ -191,18 +191,20 @@ def _obstacles_from_other_secrets(
         step = Step(
             f"take the next step that is listed for {abbreviated_list(behind)}", by=Owner.WRITER
         )
-        yield _obstacle(f"{abbreviated_list(behind)} of the same path has not moved on", step)
+        yield _obstacle_with_steps(
+            f"{abbreviated_list(behind)} of the same path has not moved on", step
+        )
     removed = [version for version in users if version.secret not in configured]
     if aliases := leftover_aliases(removed, swarm):
         text = f"the leftover alias {abbreviated_list(aliases)} has the former value"
-        yield _obstacle(text, alias_removal_step(aliases), holds=True)
+        yield _obstacle_with_steps(text, alias_removal_step(aliases), holds=True)
     elif removed:
         names = abbreviated_list(sorted({version.secret for version in removed}))
         step = Step(f"take {names} out of its services")
-        yield _obstacle(f"{names} of the same path is in use, but not configured", step)
+        yield _obstacle_with_steps(f"{names} of the same path is in use, but not configured", step)
 
 
-def hand_made_obstacle_of_condition(condition: Condition) -> Obstacle:
+def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:
     """Return the obstacle that a hand-made Docker secret may still hold a secret's former value.
 
     The obstacle names the hand-made Docker secrets that belong to this secret. If there are none,
@@ -220,7 +222,7 @@ def hand_made_obstacle_of_condition(condition: Condition) -> Obstacle:
     if not own:
         others = abbreviated_list(sorted({use.secret for use in uses}))
         step = Step(f"take the next step that is listed for {others}", by=Owner.WRITER)
-        return _obstacle(f"{others} has the same path, and {obstacle.text}", step)
+        return _obstacle_with_steps(f"{others} has the same path, and {obstacle.text}", step)
     if any(case.reason == Reason.HAND_MADE_IN_USE for case in condition.own_steps):
         steps = advice_steps_for(condition, Reason.HAND_MADE_IN_USE)
         return replace(obstacle, step=format_steps(steps, condition.name), steps=steps)
@@ -235,7 +237,7 @@ def obstacle_for_hand_made_in_use(names: Sequence[str], services: Sequence[str])
     )
     if not services:
         return Obstacle(text)
-    return _obstacle(
+    return _obstacle_with_steps(
         text,
         Step(
             "let their stack files name the alias, with `name:` below the present key",
@@ -270,11 +272,11 @@ def _same_versions_used_by_other_secrets(
     shared = {
         version.identity
         for version in former
-        if version.identity in swarm.identities_in_use and version.id not in swarm.used_ids
+        if version.identity in swarm.identities_in_use and version.id not in swarm.used_secret_ids
     }
     if not shared:
         return []
-    return [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_ids]
+    return [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]
 
 
 # Former names, which are released.

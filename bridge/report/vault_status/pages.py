@@ -58,7 +58,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
         overdue_at=status.overdue_at,
         expires=status.expires,
         summary=status.summary,
-        message=_shortened(mask_stored_text(status.error or status.message)),
+        message=_truncate_long_message(mask_stored_text(status.error or status.message)),
         to_do=status.to_do,
         unchecked=status.unchecked,
         next_step=status.next_step,
@@ -76,7 +76,7 @@ def row_for_unresolved_name(condition: Condition) -> SecretRow:
         reason=condition.reason,
         overdue=False,
         summary=f"it is not mirrored ({condition.reason})",
-        message=_shortened(condition.message),
+        message=_truncate_long_message(condition.message),
         to_do=steps.to_do,
         next_step=steps.next_step,
     )
@@ -128,7 +128,7 @@ def _row_bytes(row: SecretRow) -> int:
     return len(text) + 5 * sum(map(text.count, "<>&"))  # Vault stores these as \u003c
 
 
-def _shortened(message: str) -> str:
+def _truncate_long_message(message: str) -> str:
     return message if len(message) <= _MAX_MESSAGE else message[:_MAX_MESSAGE] + "..."
 
 
@@ -138,7 +138,7 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     They can be worse than the document's own: a secret that is ``Synced`` there may have a failed
     version, an invalid credential, a failing service or an unfinished rotation.
     """
-    if status.state in (State.SYNCED, State.ROLLING) and _has_failed(status):
+    if status.state in (State.SYNCED, State.ROLLING) and _has_current_version_failed(status):
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.state in (State.SYNCED, State.ROLLING) and status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
@@ -157,7 +157,7 @@ def _uses_hand_made_secret(status: SecretStatus) -> bool:
     return any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
 
 
-def _has_failed(status: SecretStatus) -> bool:
+def _has_current_version_failed(status: SecretStatus) -> bool:
     if status.seen and not status.rotate_on:
         return status.seen in status.failed  # by date too: a deleted path counts from 1 again
     return any(version.version == status.vault_version for version in status.failed)

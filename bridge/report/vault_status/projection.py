@@ -33,9 +33,9 @@ from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.completion import (
-    awaits_rollback,
     former_value_state,
     fully_rolled_out_version,
+    is_failure_report_awaiting_rollback,
     replaced_version_number,
     state_of_value_before_rotation,
     valid_certificates,
@@ -163,7 +163,7 @@ class StatusDocumentBuilder:
         if group is None:
             self._entries = _status_parts_by_secret(desired, world, plan, plan.conditions, requests)
         elif group.keys:
-            self._rebuild_statuses_of_group(group, desired, world, plan, requests)
+            self._rebuild_documents_of_changed_secrets(group, desired, world, plan, requests)
 
         of_requests = _requests_document(world, requests)
         is_untouched = group is not None and not group.keys
@@ -187,7 +187,7 @@ class StatusDocumentBuilder:
         )
         return projection
 
-    def _rebuild_statuses_of_group(
+    def _rebuild_documents_of_changed_secrets(
         self,
         group: LinkedObjects,
         desired: Desired,
@@ -258,7 +258,7 @@ def _status_parts_by_secret(
                 has_pending_step=name in pending,
                 guesses_workers=desired.rollout.guesses_workers,
             )
-            entries[name] = secret.entry(plan)
+            entries[name] = secret.status_parts(plan)
     return entries
 
 
@@ -296,7 +296,7 @@ def _assemble_documents(
     )
     return StatusDocuments(
         {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
-        {source: _annotation_text(by_name) for source, by_name in summaries.items()},
+        {source: _summary_for_kv_metadata(by_name) for source, by_name in summaries.items()},
         pages.paginate_measured(rows) if all(documents.values()) else {},
     )
 
@@ -322,7 +322,7 @@ def _reasons_not_mirrored(plan: Plan) -> dict[str, Reason]:
     return causes | dict.fromkeys(new, Reason.NEW_VERSION)
 
 
-def _annotation_text(statuses: Mapping[str, SecretStatus]) -> str:
+def _summary_for_kv_metadata(statuses: Mapping[str, SecretStatus]) -> str:
     text, *others = {status.summary for status in statuses.values()}
     if others:
         # Secrets without a problem come last, since the size limit cuts the end.
@@ -376,7 +376,7 @@ class _SecretStatusBuilder:
         )
         return self.desired is None or not unknown
 
-    def entry(self, plan: Plan) -> _SecretStatusParts:
+    def status_parts(self, plan: Plan) -> _SecretStatusParts:
         status = self.status(plan) if self.was_source_read else None
         exists = self.desired and isinstance(self.world.vault.result_for(self.source), KvDocument)
         return _SecretStatusParts(
@@ -388,7 +388,9 @@ class _SecretStatusBuilder:
 
     def paths(self) -> Iterator[str]:
         """Yield the secret's Vault paths, including former paths whose value is still in use."""
-        sources = [v.identity.source for v in self.versions if v.id in self.world.swarm.used_ids]
+        sources = [
+            v.identity.source for v in self.versions if v.id in self.world.swarm.used_secret_ids
+        ]
         sources += filter(None, (self.source, self.rotate_on)) if self.desired else ()
         for source in sources:
             if isinstance(source, StaticRoles):
@@ -398,7 +400,9 @@ class _SecretStatusBuilder:
 
     def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's status document, including the advice on what to do next."""
-        status, waits_for = self._account_for_hand_made_secrets(*self._status_and_obstacles(plan))
+        status, waits_for = self._adjust_status_for_hand_made_secrets(
+            *self._status_and_obstacles(plan)
+        )
         reader = advice.VaultUserAdviser(
             self.condition, self.desired, self._restorable_version(), self.requests
         )
@@ -411,7 +415,7 @@ class _SecretStatusBuilder:
             steps = reader.advice_from_steps((alias_removal_step(aliases),))
         return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
-    def _account_for_hand_made_secrets(
+    def _adjust_status_for_hand_made_secrets(
         self, status: SecretStatus, waits_for: list[Obstacle]
     ) -> tuple[SecretStatus, list[Obstacle]]:
         """Report the former value as in use if a hand-made Docker secret may still hold it.
@@ -433,7 +437,7 @@ class _SecretStatusBuilder:
             status = replace(status, before_since="in use")
         if status.rollout != "idle":
             return status, waits_for
-        obstacle = obstacles.hand_made_obstacle_of_condition(condition)
+        obstacle = obstacles.obstacle_from_hand_made_secrets(condition)
         status = replace(
             status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
         )
@@ -444,11 +448,19 @@ class _SecretStatusBuilder:
         complete = self._fully_rolled_out_version(plan)
         kv_version = _current_kv_version(self.rotate_on or self.source, self.world.vault)
         current = self._current_version(kv_version)
-        reached = complete if complete and self._is_current(complete, kv_version) else None
+        reached = (
+            complete
+            if complete and self._is_current_kv_version_or_leased(complete, kv_version)
+            else None
+        )
         waits_for = self._obstacles(current, reached)
-        failed = [version for version in self.versions if version.failed_services]
+        failed = [version for version in self.versions if version.failed_service_ids]
         rollout = self._rollout_state(waits_for)
-        if current and current in failed and awaits_rollback(current, swarm, plan):
+        if (
+            current
+            and current in failed
+            and is_failure_report_awaiting_rollback(current, swarm, plan)
+        ):
             failed.remove(current)
             rollout = "in progress"
         status = SecretStatus(
@@ -508,8 +520,8 @@ class _SecretStatusBuilder:
     def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
         reason = condition.cause or self.cause or self._hold_reason() or condition.reason
-        in_use = [v.name for v in reversed(self.versions) if v.id in swarm.live_ids]
-        has_current = current is not None and current.id in swarm.live_ids
+        in_use = [v.name for v in reversed(self.versions) if v.id in swarm.secret_ids_of_live_tasks]
+        has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
         failure = self._failure_summary(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
         is_issuing = self.source.leased and is_due
@@ -556,7 +568,9 @@ class _SecretStatusBuilder:
         document = self.world.vault.result_for(path) if path else None
         if path is None or not isinstance(document, KvDocument):
             return
-        for version in (v for v in self.versions if v in (complete, newest) or v.failed_services):
+        for version in (
+            v for v in self.versions if v in (complete, newest) or v.failed_service_ids
+        ):
             for number in sorted(document.versions, reverse=True):
                 if (
                     unanswered_rotation_request(path, replace(document, current=number), version)
@@ -573,12 +587,16 @@ class _SecretStatusBuilder:
             return None  # somebody may have revoked its credential
         return complete
 
-    def _is_current(self, version: SecretVersion, kv_version: Version | None) -> bool:
+    def _is_current_kv_version_or_leased(
+        self, version: SecretVersion, kv_version: Version | None
+    ) -> bool:
         return self.source.leased or _as_document_version(version) == kv_version
 
     def _current_version(self, kv_version: Version | None) -> SecretVersion | None:
         """Return the Docker secret of Vault's current version, or the newest generation."""
-        return next((v for v in self.versions if self._is_current(v, kv_version)), None)
+        return next(
+            (v for v in self.versions if self._is_current_kv_version_or_leased(v, kv_version)), None
+        )
 
     def _obstacles(
         self, current: SecretVersion | None, reached: SecretVersion | None
@@ -630,7 +648,7 @@ class _SecretStatusBuilder:
 
     def _failure_summary(self, current: SecretVersion | None) -> str:
         swarm = self.world.swarm
-        if current is None or not (ids := current.failed_services):
+        if current is None or not (ids := current.failed_service_ids):
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
         if swarm.failure_on_removed_service(current) is not None and not failed:
@@ -649,13 +667,13 @@ class _SecretStatusBuilder:
         It is an earlier good version that is readable in Vault and still in use, so its value is
         unlikely to be revoked.
         """
-        vault, used = self.world.vault, self.world.swarm.used_ids
+        vault, used = self.world.vault, self.world.swarm.used_secret_ids
         document = vault.result_for(self.source)
         if self.condition.state == State.SYNCED or not isinstance(document, KvDocument):
             return None
         readable = self.source.versions(document, vault.as_of)
         sound = (
-            v for v in self.versions if v.confirmed and not (v.quarantined or v.declared_unused)
+            v for v in self.versions if v.confirmed and not (v.quarantined or v.declared_unused_at)
         )
         good = (version.identity for version in sound if version.id in used)
         return next(

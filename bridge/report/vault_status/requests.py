@@ -46,7 +46,7 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
     log = swarm.vault_requests
     if not configured and log.read_from is None:
         return None
-    state, message = _reading_state_and_message(
+    state, message = _request_reading_state_and_message(
         log, configured=configured, has_state=swarm.has_state
     )
     return RequestsStatus(
@@ -71,7 +71,7 @@ def _latest_answers_summary(answers: tuple[RequestAnswer, ...]) -> str:
     return " ".join(map(answer_line, (*lost, latest)))
 
 
-def _reading_state_and_message(
+def _request_reading_state_and_message(
     log: RequestLog, *, configured: bool, has_state: bool
 ) -> tuple[str, str]:
     if not (configured or log.path):

@@ -296,7 +296,7 @@ def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[s
                 yield name, WaitVerdict(result, f"its tree does not mirror the path ({reason})")
 
 
-def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
+def awaited_version_changes_any_secret(goal: WaitGoal, instance: InstanceDocuments) -> bool:
     """Return whether the version that ``wait`` waits for replaces any value in an instance.
 
     The answer is also yes while that cannot be ruled out, as during the rollout. A write replaces
@@ -304,10 +304,10 @@ def changes_a_value(goal: WaitGoal, instance: InstanceDocuments) -> bool:
     former value.
     """
     statuses = filter(None, instance.secrets.values())
-    return any(_replaces_a_value(goal, status) for status in statuses)
+    return any(_awaited_version_changes_secret(goal, status) for status in statuses)
 
 
-def _replaces_a_value(goal: WaitGoal, status: SecretStatus) -> bool:
+def _awaited_version_changes_secret(goal: WaitGoal, status: SecretStatus) -> bool:
     former = _former_value_state(goal, status)
     if former == "none":
         # as when an alias has taken the name of a hand-made secret
@@ -319,7 +319,7 @@ def _verdicts_by_secret(
     goal: WaitGoal, instance: InstanceDocuments, heartbeat: HeartbeatDocument
 ) -> dict[str, WaitVerdict]:
     # One field of a path may stay, such as a user name, as long as another one has changed.
-    changed = goal.changed_elsewhere or changes_a_value(goal, instance)
+    changed = goal.changed_elsewhere or awaited_version_changes_any_secret(goal, instance)
     verdicts = {}
     for name, status in instance.secrets.items():
         if status is None or not heartbeat.confirms_up_to_date(SECRETS + name):
@@ -329,7 +329,7 @@ def _verdicts_by_secret(
         if (
             status.resumes
             and verdict.result == WaitResult.HELD
-            and not _is_superseded(goal, status)
+            and not _is_awaited_version_superseded(goal, status)
         ):
             verdict = replace(verdict, ends_in=parse_seconds(status.resumes) - instance.now)
         verdicts[name] = replace(verdict, keep_former=not (status.lost or status.unrevoked))
@@ -359,9 +359,9 @@ def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> W
         if goal.path == status.rotate_on:
             return _unread_version_verdict("the request", status)
         return _unread_version_verdict(status.unmirrored_version_name(goal.current.version), status)
-    superseded = _is_superseded(goal, status)
+    superseded = _is_awaited_version_superseded(goal, status)
     complete = _is_awaited_version(goal, status, status.complete)
-    if not complete and _has_failed(goal, status):
+    if not complete and _has_awaited_version_failed(goal, status):
         return _failed_version_verdict(goal, status)
     if superseded:
         return _superseded_version_verdict(goal, status, complete=complete)
@@ -378,7 +378,7 @@ def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict
     Waiting longer cannot help, so the result always advises a next step.
     """
     has_successor = goal.current is None and (status.vault_version or 0) > goal.wanted.version
-    if _is_superseded(goal, status) or has_successor:
+    if _is_awaited_version_superseded(goal, status) or has_successor:
         message = (
             f"{status.unmirrored_version_name(goal.wanted.version)} failed; now {status.summary}"
         )
@@ -398,7 +398,7 @@ def _advice_to_wait_for_newest(goal: WaitGoal, status: SecretStatus) -> str:
     return "wait for the current version: leave out --version"
 
 
-def _has_failed(goal: WaitGoal, status: SecretStatus) -> bool:
+def _has_awaited_version_failed(goal: WaitGoal, status: SecretStatus) -> bool:
     failed = [version for version in status.failed if _is_awaited_version(goal, status, version)]
     if goal.path == status.rotate_on and status.rollout != "held":
         # A failed credential is followed by another, which may yet fulfil the same request.
@@ -406,12 +406,12 @@ def _has_failed(goal: WaitGoal, status: SecretStatus) -> bool:
     return bool(failed)
 
 
-def _is_superseded(goal: WaitGoal, status: SecretStatus) -> bool:
+def _is_awaited_version_superseded(goal: WaitGoal, status: SecretStatus) -> bool:
     is_earlier = goal.path == status.source and goal.current not in (None, goal.wanted)
-    return is_earlier and not _has_current_content(goal, status)
+    return is_earlier and not _awaited_version_has_current_content(goal, status)
 
 
-def _has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
+def _awaited_version_has_current_content(goal: WaitGoal, status: SecretStatus) -> bool:
     """Return whether the awaited version has the same content as all versions after it."""
     if status.since is None or goal.current is None or status.seen != goal.current:
         return False
@@ -427,11 +427,11 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
     If several versions in a row have the same content, the answer may be about the value before the
     first of them.
     """
-    if status.since is None or not _has_current_content(goal, status):
+    if status.since is None or not _awaited_version_has_current_content(goal, status):
         return status.former
     if goal.wanted == goal.current and status.former in ("in use", "none"):
         return status.former
-    if goal.wanted != status.since and not _is_part_of_same_rotation(goal.wanted, status):
+    if goal.wanted != status.since and not _is_repeat_part_of_latest_rotation(goal.wanted, status):
         # The write may have missed the field. "unused" would then get the value in use revoked.
         return "unchanged"
     if goal.wanted == goal.current and status.former == "unused":
@@ -439,7 +439,7 @@ def _former_value_state(goal: WaitGoal, status: SecretStatus) -> FormerValueStat
     return status.before_since
 
 
-def _is_part_of_same_rotation(repeat: Version, status: SecretStatus) -> bool:
+def _is_repeat_part_of_latest_rotation(repeat: Version, status: SecretStatus) -> bool:
     """Return whether a version that repeats the current content is part of the latest rotation.
 
     Say that v2 changed the value, and v3 repeats it. v3 is part of v2's rotation if the bridge
@@ -458,7 +458,7 @@ def _is_awaited_version(goal: WaitGoal, status: SecretStatus, version: Version |
         return False
     if goal.path == status.rotate_on:
         return _fulfils_rotation_request(version, goal.wanted, status)
-    if version == goal.current and _has_current_content(goal, status):
+    if version == goal.current and _awaited_version_has_current_content(goal, status):
         return True
     return version == goal.wanted if goal.current else version.version == goal.wanted.version
 
@@ -596,6 +596,7 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
 
 
 # Former names, which are released.
+changes_a_value = awaited_version_changes_any_secret
 Result = WaitResult
 Verdict = WaitVerdict
 Goal = WaitGoal

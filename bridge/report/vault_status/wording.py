@@ -121,12 +121,15 @@ def _held_summary(
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
     if status.vault_version is None or (has_current and len(in_use) == 1):
-        return f"{_versions_in_use_text(in_use)}, but {_problem_text(status, reason)}{why}"
+        return (
+            f"{_versions_in_use_text(in_use)}, "
+            f"but {_problem_with_version_in_use_text(status, reason)}{why}"
+        )
     where = " for some services" if has_current else ""
     return f"{current} is held{where}{why}; {_versions_in_use_text(in_use)}"
 
 
-def _problem_text(status: SecretStatus, reason: Reason) -> str:
+def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> str:
     if status.lost and reason != Reason.LEASE_VANISHED:
         return "it is no longer valid, and its replacement is held"
     if status.reason == Reason.LEASE_ENDING:

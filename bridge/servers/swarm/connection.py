@@ -209,7 +209,7 @@ class Connection:
             ENGINE.add(RequestOutcome.NO_ANSWER)
             self.close()
             raise self._answer_lost_error(error) from None
-        ENGINE.add(_outcome(answer))
+        ENGINE.add(_request_outcome(answer))
         reported_version = answer.headers.get("Api-Version", "")
         if reported_version == self._version:
             self._version_confirmed_at = boot_clock()
@@ -230,13 +230,13 @@ class Connection:
             session = self._session
             if again or not self._version:
                 self._version = ""
-                answer = self._request_version(session)
-                ENGINE.add(_outcome(answer))
+                answer = self._request_api_version(session)
+                ENGINE.add(_request_outcome(answer))
                 self._raise_if_denied(VERSION, answer)
                 self._raise_if_guard_cannot_reach_engine(answer)
                 answer.raise_for_status()
                 self._version, self._version_confirmed_at = (
-                    self._supported_version(answer.json()),
+                    self._require_supported_api_version(answer.json()),
                     boot_clock(),
                 )
         except _TRANSPORT_ERRORS as error:
@@ -244,7 +244,7 @@ class Connection:
             raise self._unreachable_error(error) from None
         return session
 
-    def _request_version(self, session: requests.Session) -> requests.Response:
+    def _request_api_version(self, session: requests.Session) -> requests.Response:
         """Request the API version; this is the first request to fail if the engine is down."""
         url = f"{self._base}{VERSION.path}"
         try:
@@ -253,7 +253,7 @@ class Connection:
             ENGINE.add(RequestOutcome.NO_ANSWER)
             raise
 
-    def _supported_version(self, engine: Any) -> str:
+    def _require_supported_api_version(self, engine: Any) -> str:
         version = str(engine.get("ApiVersion")) if isinstance(engine, dict) else ""
         if not re.fullmatch(r"\d+\.\d+", version):
             raise SwarmUnreachable(
@@ -359,7 +359,7 @@ _DIAGNOSES = (
 )
 
 
-def _outcome(answer: requests.Response) -> RequestOutcome:
+def _request_outcome(answer: requests.Response) -> RequestOutcome:
     """Classify an answer for the request counters; a redirect counts as refused."""
     if answer.ok and not answer.is_redirect:
         return RequestOutcome.DONE

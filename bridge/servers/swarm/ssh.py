@@ -79,20 +79,20 @@ class _Connection(HTTPConnection):
         self._address = address
 
     def connect(self) -> None:
-        self.sock = _Stream.connect_to(self._address)
+        self.sock = _SshClientSocket.connect_to(self._address)
 
 
 class _Pool(HTTPConnectionPool):
     ConnectionCls = _Connection
 
 
-class _Stream(socket.socket):
+class _SshClientSocket(socket.socket):
     """The local side of the socket pair that is the ssh client's input and output."""
 
     _client: subprocess.Popen[bytes]
 
     @classmethod
-    def connect_to(cls, address: SshAddress) -> _Stream:
+    def connect_to(cls, address: SshAddress) -> _SshClientSocket:
         """Start an ssh client. Connection errors surface when its output is read."""
         ours, theirs = socket.socketpair()
         with theirs:
@@ -122,7 +122,7 @@ class _Stream(socket.socket):
         except ConnectionError:
             received = 0
         if not received:
-            self._raise_failure()
+            self._raise_if_ssh_failed()
         return received
 
     def sendall(self, *args: Any) -> None:
@@ -130,7 +130,7 @@ class _Stream(socket.socket):
         try:
             super().sendall(*args)
         except ConnectionError:
-            self._raise_failure()
+            self._raise_if_ssh_failed()
             raise
 
     def close(self) -> None:
@@ -145,7 +145,7 @@ class _Stream(socket.socket):
         if self._client.stderr:
             self._client.stderr.close()
 
-    def _raise_failure(self) -> None:
+    def _raise_if_ssh_failed(self) -> None:
         """Raise an error with the client's message, if the client has failed."""
         try:
             code = self._client.wait(_EXIT_WAIT)

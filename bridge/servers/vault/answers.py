@@ -19,7 +19,7 @@ from bridge.model.text.masking import mask_database_text, mask_statement
 MAX_RETRY_AFTER = 60.0
 """Upper limit in seconds for ``Retry-After``."""
 
-REFUSED_TOKEN = (
+REFUSED_TOKEN_HINT = (
     "Vault may see another address than `token_bound_cidrs` allows, as behind a load balancer"  # noqa: S105 - a message
     " (set `x_forwarded_for_authorized_addrs` on its listener), the token may belong to another"
     " namespace or have used up its `num_uses`, or no policy of it grants auth/token/lookup-self"
@@ -36,7 +36,7 @@ _ISSUING_PATH = re.compile(r"/(creds|sts|rotate-role)/")
 """Paths for which Vault sends a new password to another server, whose errors it passes on."""
 
 _ROLE_ERROR = re.compile(r"unknown role|no static role|namespace not found|no handler for route")
-"""Vault's own refusals on these paths, besides ``_PERMANENT``; they quote only names."""
+"""Vault's own refusals on these paths, besides ``_PERMANENT_ERROR``; they quote only names."""
 
 
 def without_quoted_statement(text: str) -> str:
@@ -48,7 +48,7 @@ def _mask_quoted_passwords(message: str, api_path: str) -> str:
     """Return one of Vault's messages without a password that another server has quoted (I6)."""
     message = without_quoted_statement(message)
     if _ISSUING_PATH.search(api_path) and not (
-        _ROLE_ERROR.search(message) or _PERMANENT.search(message)
+        _ROLE_ERROR.search(message) or _PERMANENT_ERROR.search(message)
     ):
         return mask_statement(message)  # the wording of most plugins is not known
     return message
@@ -102,10 +102,14 @@ class HttpError(Exception):
     @property
     def is_transient(self) -> bool:
         """Whether the error is transient, and so says nothing about the request itself."""
-        if _PERMANENT.search(self.text):
+        if _PERMANENT_ERROR.search(self.text):
             return False
         server_error = self.status >= HTTPStatus.INTERNAL_SERVER_ERROR
-        return server_error or self.status in _SERVER_WIDE or bool(_NOT_READY.search(self.text))
+        return (
+            server_error
+            or self.status in _SERVER_WIDE_STATUSES
+            or bool(_NOT_READY.search(self.text))
+        )
 
     passes = is_transient  # released name
 
@@ -117,7 +121,9 @@ class HttpError(Exception):
     def with_login_hint(self, hint: str) -> str:
         """Return the advice to grant a right, followed by what the token needs to get it."""
         if self.token_refused:
-            hint = f"it may not even look itself up: {REFUSED_TOKEN}; in that last case, {hint}"
+            hint = (
+                f"it may not even look itself up: {REFUSED_TOKEN_HINT}; in that last case, {hint}"
+            )
         return "; ".join(filter(None, (hint, self.login_hint)))
 
     @property
@@ -176,7 +182,7 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
     return error_type(
         f"Vault at {address} {problem}",
         hint=hint,
-        everywhere=error.status in _SERVER_WIDE or error.wants_tls,
+        everywhere=error.status in _SERVER_WIDE_STATUSES or error.wants_tls,
         retry_after=error.retry_after,
         status=error.status,
     )
@@ -195,7 +201,7 @@ def _is_database_outage(text: str) -> bool:
     return not _SQL_STATE.search(text) and bool(_NO_CONNECTION.search(re.sub(r'"[^"]*"', "", text)))
 
 
-_SERVER_WIDE = frozenset((301, 302, 303, 307, 308, 408, 412, 429, 472, 473, 474, 503))
+_SERVER_WIDE_STATUSES = frozenset((301, 302, 303, 307, 308, 408, 412, 429, 472, 473, 474, 503))
 """Statuses that concern all of Vault: a standby (3xx, 412, 47x), overloaded, sealed."""
 
 _NOT_READY = re.compile(
@@ -205,7 +211,7 @@ _NOT_READY = re.compile(
 )
 """Transient errors of Vault itself, its storage, or `vault proxy`; some come as a 400."""
 
-_PERMANENT = re.compile(
+_PERMANENT_ERROR = re.compile(
     r"is not an allowed role|failed to find entry for connection|does not exist during renewal"
     r"|not renewing|token in different namespace|lease count quota exceeded"
     r"|no default issuer currently configured|unable to find PKI issuer"

@@ -84,7 +84,7 @@ class BackgroundWrites:
             if not all(
                 pending.result.done() or is_renewal(pending.action) for pending in self._pending
             ):
-                self._cancellation.abandon_write()
+                self._cancellation.record_abandoned_write()
             self.drop_results()
             if self._idle:
                 self._idle.disconnect()

@@ -58,7 +58,7 @@ class _HeldRequest:
     until: float
 
 
-class HeldRequests:
+class RequestsHeldByControlGroup:
     """The requests that a control group has held, by method and API path, across connections.
 
     Args:
@@ -69,7 +69,7 @@ class HeldRequests:
         self._clock = clock
         self._holds: dict[str, _HeldRequest] = {}
 
-    def recent_answer(self, request: str) -> requests.Response | None:
+    def answer_if_too_early_to_resend(self, request: str) -> requests.Response | None:
         """Return the wrapped answer to a request if it is too early to send that again."""
         hold = self._holds.get(request)
         return hold.answer if hold and self._clock() < hold.until else None

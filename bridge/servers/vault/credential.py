@@ -60,19 +60,25 @@ class LoginCredential:
         if self.tokenless or not self.file_paths:
             return (b"",)  # there is nothing to read, which is not a failure
         try:
-            files = tuple(map(self._given_or_file_content, self.file_paths))
-            return () if any(map(self._content_error, self.file_paths, files)) else files
+            files = tuple(map(self._given_token_or_file_content, self.file_paths))
+            return (
+                ()
+                if any(map(self._why_content_is_no_credential, self.file_paths, files))
+                else files
+            )
         except OSError:
             return ()
 
-    def _given_or_file_content(self, name: str) -> bytes:
+    def _given_token_or_file_content(self, name: str) -> bytes:
         return self.given.encode(errors="replace") if self.given else read_bytes(name)
 
     def unreadable_file_error(self) -> LoginRefused:
         """Return the error for a file that cannot be used."""
         for name in self.file_paths:
             try:
-                problem = self._content_error(name, self._given_or_file_content(name))
+                problem = self._why_content_is_no_credential(
+                    name, self._given_token_or_file_content(name)
+                )
             except OSError as error:
                 return LoginRefused(
                     f"cannot read {name} ({error.strerror})",
@@ -84,7 +90,7 @@ class LoginCredential:
 
     unreadable = unreadable_file_error  # released name
 
-    def _content_error(self, name: str, content: bytes) -> str:
+    def _why_content_is_no_credential(self, name: str, content: bytes) -> str:
         """Return why a file's content cannot be a credential, without quoting any of it."""
         text = decode_and_strip(content)
         if not text:

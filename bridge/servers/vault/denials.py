@@ -11,8 +11,8 @@ from math import inf
 MIN_DENIAL_SECONDS = 5.0
 """Seconds for which a request must have been denied; a standby may lag behind a policy."""
 
-SHORTEST_GAP = 15.0
-LONGEST_GAP = 60.0
+MIN_SECONDS_BETWEEN_LOGINS = 15.0
+MAX_SECONDS_BETWEEN_LOGINS = 60.0
 """Seconds between two such logins. The gap grows with the age of the denial."""
 
 _MAX_REQUESTS = 10_000
@@ -30,7 +30,7 @@ class DeniedRequests:
         if len(self._since) > _MAX_REQUESTS:
             self._since.clear()
         age = now - self._since.setdefault(request, now)
-        gap = min(max(age / 2, SHORTEST_GAP), LONGEST_GAP)
+        gap = min(max(age / 2, MIN_SECONDS_BETWEEN_LOGINS), MAX_SECONDS_BETWEEN_LOGINS)
         if age < MIN_DENIAL_SECONDS or now < self._last_login + gap:
             return False
         self._last_login = now

@@ -17,7 +17,7 @@ from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.listing import list_folder
 from bridge.servers.vault.session import Session, data_of, error_for_response
 
-_TOO_MANY = re.compile(
+_JSON_LIMIT_ERROR = re.compile(
     r"refused JSON input due to high complexity"  # OpenBao
     r"|JSON (object|array|input) exceeds allowed"  # Vault
 )
@@ -64,7 +64,7 @@ class KvDocumentStore:
                 self._kv.read_secret_version, path, raise_on_deleted_version=True
             )
             return (
-                _parse_version(document["metadata"], document["data"])
+                _parse_stored_document(document["metadata"], document["data"])
                 if document
                 else StoredDocument()
             )
@@ -89,7 +89,9 @@ class KvDocumentStore:
         """Write a new version; with ``cas``, only if that is still the current version."""
         kv = self._session.reads.kv  # repeating it is safe, so it gets the short timeout of a read
         with self._translating_errors("data", path, "update" if cas else "create"):
-            return _parse_version(data_of(kv.create_or_update_secret(path, data, cas, self._mount)))
+            return _parse_stored_document(
+                data_of(kv.create_or_update_secret(path, data, cas, self._mount))
+            )
 
     def delete(self, path: str) -> None:
         """Delete a path with all its versions."""
@@ -119,7 +121,7 @@ class KvDocumentStore:
         except HttpError as error:
             if "check-and-set parameter did not match" in error.text:
                 raise CheckAndSetFailed(f"somebody else has written {api_path}") from None
-            if _TOO_MANY.search(error.text):
+            if _JSON_LIMIT_ERROR.search(error.text):
                 raise JsonLimitExceeded(
                     f"{api_path} has too many entries for one request"
                 ) from None
@@ -133,7 +135,7 @@ class KvDocumentStore:
             ) from None
 
 
-def mount_of(session: Session, path: str) -> tuple[str, str]:
+def mount_and_engine_type_of(session: Session, path: str) -> tuple[str, str]:
     """Return the mount that serves a path, and its engine type; see ``find_mount``."""
     return find_mount(session.read, path, in_namespace=bool(session.namespace))
 
@@ -186,13 +188,14 @@ def _engine_type_and_version(mount: Json) -> str:
     return f"{engine_type}{version}"
 
 
-def _parse_version(metadata: Json, data: Json | None = None) -> StoredDocument:
+def _parse_stored_document(metadata: Json, data: Json | None = None) -> StoredDocument:
     created = parse_nanoseconds(metadata["created_time"]) / 1e9
     lifetime = parse_seconds(metadata.get("deletion_time") or "", inf) - created
     return StoredDocument(int(metadata["version"]), created, lifetime, data)
 
 
 # Former names, which are released.
+mount_of = mount_and_engine_type_of
 TooManyStrings = JsonLimitExceeded
 Documents = KvDocumentStore
 WrittenMeanwhile = CheckAndSetFailed

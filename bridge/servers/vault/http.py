@@ -44,7 +44,7 @@ from bridge.servers.vault.answers import (
 )
 from bridge.servers.vault.control_groups import (
     HeldByControlGroup,
-    HeldRequests,
+    RequestsHeldByControlGroup,
     is_held_by_control_group,
 )
 from bridge.servers.vault.transport import base_url, connection_error, open_session
@@ -82,11 +82,11 @@ STANDBY_RETRY_PAUSES = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6)
 QUOTA_TIMEOUT = 65.0
 """Seconds for which a command waits while a quota refuses a mount; it outlasts one of a minute."""
 
-HEAD_START = 0.25
+URGENT_HEAD_START_SECONDS = 0.25
 """Seconds by which an urgent request may go before its slot, and so delay the others."""
 
-FORCED_TOKEN = (
-    "the proxy or agent replaces every token with its own; set"  # noqa: S105 - a message
+PROXY_REPLACES_TOKENS_HINT = (
+    "the proxy or agent replaces every token with its own; set"
     ' `use_auto_auth_token = true` there instead of "force"'
 )
 
@@ -98,7 +98,7 @@ _PROXY_RETRIES = (
 _WRAP_TTL = 5
 """Seconds for which the answer to a renewal is wrapped behind a proxy."""
 
-_NEW_TOKEN = re.compile(r"auth/(token/create/.+|.+/login)")
+_TOKEN_CREATION_PATH = re.compile(r"auth/(token/create/.+|.+/login)")
 _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-accessor")
 _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
 
@@ -135,7 +135,7 @@ class RateLimit:
         self._gap = 1.0 / max_rps
         self.clock = clock
         self.limited: deque[str] = deque(maxlen=16)
-        self.held = HeldRequests(clock)
+        self.held = RequestsHeldByControlGroup(clock)
         self.index = ("", 0.0)
         self.proxied = False
         self.prefix_works = False
@@ -154,7 +154,7 @@ class RateLimit:
             quota_gap = self._throttle.min_poll_gap(slot)
             self._next_slot = slot + max(self._gap, quota_gap)
         if urgent and quota_gap <= self._gap and not self._refused_since:
-            return max(0.0, slot - now - HEAD_START)
+            return max(0.0, slot - now - URGENT_HEAD_START_SECONDS)
         return slot - now
 
     turn = reserve_slot  # released name
@@ -188,9 +188,11 @@ class RateLimit:
             self._next_slot = max(self._next_slot, resume_at)
         return True
 
-    def record_admitted(self, api_path: str) -> None:
+    def record_not_rate_limited(self, api_path: str) -> None:
         """Record that a request has met no rate limit."""
         self._refused_since.pop(_mount_of(api_path), None)
+
+    record_admitted = record_not_rate_limited  # released name
 
 
 def _mount_of(api_path: str) -> str:
@@ -309,7 +311,7 @@ class Http:
         """Whether `vault proxy` or `vault agent` has answered."""
         return self._limit.proxied
 
-    def replaces_tokens(self) -> bool:
+    def does_proxy_replace_tokens(self) -> bool:
         """Return whether a proxy sends its auto-auth token in place of any other."""
         if not self.proxied:
             return False
@@ -318,6 +320,8 @@ class Http:
         except HttpError:
             return False
         return True
+
+    replaces_tokens = does_proxy_replace_tokens  # released name
 
     def request(
         self,
@@ -331,7 +335,7 @@ class Http:
     ) -> Any:
         """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
         request = f"{method} {place}"
-        if (held := self._limit.held.recent_answer(request)) is not None:
+        if (held := self._limit.held.answer_if_too_early_to_resend(request)) is not None:
             raise HeldByControlGroup(held, prefix=self._prefix)
         headers = self._headers(place, token)
         if method == "patch":
@@ -340,7 +344,7 @@ class Http:
         while True:
             answer = self._send_within_rate_limit(method, f"v1/{place}", headers, json, write=write)
             if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
-                self._limit.record_admitted(place)
+                self._limit.record_not_rate_limited(place)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 self._limit.prefix_works = True
                 self._raise_if_held_by_control_group(request, answer, headers)
@@ -356,7 +360,7 @@ class Http:
             if refused.is_standby_behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)
             elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
-                raise self._error_for(refused, place, write=write)
+                raise self._translate_error_and_close_on_outage(refused, place, write=write)
 
     def _raise_if_held_by_control_group(
         self, request: str, answer: requests.Response, headers: dict[str, str]
@@ -395,7 +399,7 @@ class Http:
         body = _json_or_none(answer)
         if answer.status_code == HTTPStatus.OK and not isinstance(body, dict):
             raise NotVault("Vault's answer is not understood", hint="is a proxy in between?")
-        new_token = _NEW_TOKEN.fullmatch(api_path)
+        new_token = _TOKEN_CREATION_PATH.fullmatch(api_path)
         if (write or new_token) and (index := answer.headers.get("X-Vault-Index")):
             self._limit.index = index, self._limit.clock() + INDEX_HEADER_SECONDS
         if new_token and cache == "MISS":
@@ -409,7 +413,9 @@ class Http:
                 if self._send_within_rate_limit("post", f"{program}/v1/cache-clear", {}, entry).ok:
                     return
 
-    def _error_for(self, refused: HttpError, api_path: str, *, write: bool) -> Exception:
+    def _translate_error_and_close_on_outage(
+        self, refused: HttpError, api_path: str, *, write: bool
+    ) -> Exception:
         database = write and bool(_DATABASE_PATH.fullmatch(api_path))
         error = outage_from_error(refused, self._settings.address, database=database)
         if error is None:

@@ -20,7 +20,12 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
-from bridge.servers.vault.http import FORCED_TOKEN, STANDBY_RETRY_PAUSES, HttpError, Json
+from bridge.servers.vault.http import (
+    PROXY_REPLACES_TOKENS_HINT,
+    STANDBY_RETRY_PAUSES,
+    HttpError,
+    Json,
+)
 from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL, Roles
 from bridge.servers.vault.session import (
     Session,
@@ -48,7 +53,9 @@ _REVOCATION_PENDING = -1
 _REVOCATION_POLL_PAUSES = (0.05, 0.2, 0.75, 2.0)
 """Seconds before each lookup of a discarded lease; Vault revokes it in the background."""
 
-_UNSET: Json = dict.fromkeys(("no_parent", "no_default_policy", "renewable", "num_uses"))
+_OMITTED_TOKEN_PARAMETERS: Json = dict.fromkeys(
+    ("no_parent", "no_default_policy", "renewable", "num_uses")
+)
 """Token parameters to omit: hvac would send its defaults, which a policy may deny."""
 
 _REFUSED_STATEMENT = re.compile(
@@ -128,9 +135,9 @@ class Leases:
             meta: Metadata of the custody token.
         """
         self._session.token()  # its answer shows whether there is a proxy
-        if self._session.http.replaces_tokens():
+        if self._session.http.does_proxy_replace_tokens():
             message = f"no custody token can hold a lease of {role}"
-            raise VaultRefused(Reason.CUSTODY_REFUSED, message, hint=FORCED_TOKEN)
+            raise VaultRefused(Reason.CUSTODY_REFUSED, message, hint=PROXY_REPLACES_TOKENS_HINT)
         custody = self._create_custody_token(role, meta)
         token, accessor = str(custody.get("client_token")), str(custody.get("accessor") or "")
         if not accessor or custody.get("token_type") == "batch":
@@ -185,7 +192,7 @@ class Leases:
                 ttl=f"{custody.provisional_ttl:.0f}s",
                 meta=meta,
                 display_name="vault-bridge",
-                **_UNSET,
+                **_OMITTED_TOKEN_PARAMETERS,
             )
         except HttpError as error:
             raise VaultRefused(
@@ -277,7 +284,7 @@ class Leases:
             try:
                 self._session.writes.leases.renew_lease(lease)
             except HttpError as error:
-                if user and _reports_missing_user(error, user):
+                if user and _means_database_user_is_missing(error, user):
                     message = "the database answers its renewal that the user does not exist"
                     raise VaultRefused(Reason.LEASE_VANISHED, message) from None
                 raise
@@ -350,7 +357,7 @@ def _validated_credential(
         raise VaultRefused(Reason.VAULT_REFUSED, message) from None
 
 
-def _reports_missing_user(error: HttpError, user: str) -> bool:
+def _means_database_user_is_missing(error: HttpError, user: str) -> bool:
     """Return whether a database says that this user is missing, rather than a group or a table.
 
     PostgreSQL translates its messages, so its code for an undefined object counts too.

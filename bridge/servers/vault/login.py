@@ -21,7 +21,7 @@ import requests
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
 from bridge.model.text.times import parse_nanoseconds
-from bridge.servers.vault.answers import REFUSED_TOKEN
+from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
 from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
@@ -238,11 +238,11 @@ class Login:
         Errors do not matter while the old token is alive, and once it is dead, reads report them.
         """
         with self._lock:
-            self._renew_or_replace()
+            self._renew_or_replace_token()
 
     keep = renew_if_due  # released name
 
-    def _renew_or_replace(self) -> None:
+    def _renew_or_replace_token(self) -> None:
         token, now = self._token, self._clock()
         if token is None:
             return
@@ -279,7 +279,7 @@ class Login:
 
     pause = seconds_until_renewal  # released name
 
-    def record_granted(self, token: str, request: str) -> None:
+    def record_request_granted(self, token: str, request: str) -> None:
         """Record that Vault has not denied a request."""
         self.denials.forget(request)
         if (
@@ -290,16 +290,16 @@ class Login:
             self._granted.add(request)
 
     @property
-    def is_refused_everywhere(self) -> bool:
+    def was_every_request_denied(self) -> bool:
         """Whether Vault has denied each request of the token so far, even its own lookup."""
         return self._lookup_forbidden and not self._granted
 
-    def is_dead(self, token: str, request: str = "") -> bool:
+    def is_token_invalid(self, token: str, request: str = "") -> bool:
         """Return, after a 403, whether the token is dead. If not, a policy is missing.
 
         Args:
             token: The token that got the 403; it counts as dead if another has replaced it.
-            request: The request that got it, as for ``record_granted``.
+            request: The request that got it, as for ``record_request_granted``.
         """
         with self._lock:
             if self._token is None or self._token.text != token:
@@ -316,6 +316,8 @@ class Login:
                 self._lookup_forbidden = False  # the policy was repaired
                 return False
             return not self._why_relogin_is_unsafe()  # only a login can tell, if one can be spared
+
+    is_dead = is_token_invalid  # released name
 
     def may_lookup_self(self) -> bool:
         """Return whether the token may use ``lookup-self``. Raises ``VaultUnreachable``."""
@@ -337,19 +339,20 @@ class Login:
         if self._credential.given or self._credential.tokenless:
             raise LoginRefused(
                 "Vault does not accept the token",
-                hint=f"run `vault login`, or set `$VAULT_TOKEN`; if it is fresh, {REFUSED_TOKEN}",
+                hint="run `vault login`, or set `$VAULT_TOKEN`; if it is fresh, "
+                f"{REFUSED_TOKEN_HINT}",
             )
         if not self._auth.logs_in:
             raise LoginRefused(
                 "Vault does not know the bridge's token",
-                hint=f"put a fresh one into its file; if it is fresh, {REFUSED_TOKEN}",
+                hint=f"put a fresh one into its file; if it is fresh, {REFUSED_TOKEN_HINT}",
                 everywhere=False,
             )
         self._lookup_forbidden = True
 
     take_as_alive = record_lookup_forbidden  # released name
 
-    def replace_if_denied(self, token: str, request: str) -> bool:
+    def replace_token_if_denials_persist(self, token: str, request: str) -> bool:
         """Log in again if a request has been denied for a while; return whether the token is new.
 
         The present token stays unless the new one has other policies. A failure is no error, since
@@ -363,7 +366,9 @@ class Login:
                 return False
             try:
                 self._relogin_obstacle = self._why_relogin_is_unsafe()
-                return not self._relogin_obstacle and self._replace_if_policies_differ(current)
+                return not self._relogin_obstacle and self._replace_token_if_policies_differ(
+                    current
+                )
             except LoginRefused:
                 self._relogin_obstacle = "Vault refuses the credential: put a fresh one in place"
             except VaultUnreachable:
@@ -388,7 +393,7 @@ class Login:
             return "the secret id has limited uses or has expired: put a fresh one in place"
         return ""
 
-    def _replace_if_policies_differ(self, current: _Token) -> bool:
+    def _replace_token_if_policies_differ(self, current: _Token) -> bool:
         files = self._read_usable_credential_files()
         fresh = self._request_token(files, self._clock())
         if files == self._token_files and fresh.policies == current.policies:

@@ -49,11 +49,11 @@ class Roles:
         data = self.definition(role, patient=patient)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        self.require_own_namespace(role, retry=patient)
+        self.require_role_in_bridge_namespace(role, retry=patient)
         mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=patient)
         return _role_ttls_capped_by_mount(mount, role, data)
 
-    def require_own_namespace(self, role: Source, *, retry: bool) -> None:
+    def require_role_in_bridge_namespace(self, role: Source, *, retry: bool) -> None:
         """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
         first, *rest = f"{role.mount}/{role.place}".split("/")
         if len(rest) < len(("mount", "creds", "role")) or first in self._no_namespaces:

@@ -78,7 +78,7 @@ class Session:
             return self._call_with_token(call, request)
         retrying = Retrying(
             retry=retry_if_exception(_is_retryable),
-            stop=_should_give_up,
+            stop=_should_stop_retrying,
             wait=_retry_delay,
             sleep=self.http.cancellation.sleep,
             reraise=True,
@@ -95,14 +95,16 @@ class Session:
             answer = send(token=token)
         except HttpError as error:
             if not error.forbidden:
-                self.login.record_granted(token, request)
+                self.login.record_request_granted(token, request)
                 raise
-            if not self.run_cancellable(lambda: self.login.replace_if_denied(token, request)):
+            if not self.run_cancellable(
+                lambda: self.login.replace_token_if_denials_persist(token, request)
+            ):
                 error.login_hint = self.login.new_token_hint
                 raise
             token = self.token()
             answer = send(token=token)
-        self.login.record_granted(token, request)
+        self.login.record_request_granted(token, request)
         return answer
 
     # Methods of earlier releases.
@@ -123,7 +125,7 @@ class Session:
         try:
             return self._call_with_relogin_if_token_dead(call, request)
         except HttpError as error:
-            error.token_refused = error.forbidden and self.login.is_refused_everywhere
+            error.token_refused = error.forbidden and self.login.was_every_request_denied
             raise
 
     def _call_with_relogin_if_token_dead(self, call: Callable[..., Any], request: str) -> Any:
@@ -143,7 +145,7 @@ class Session:
             raise
 
     def _is_token_dead(self, token: str, request: str) -> bool:
-        return self.run_cancellable(lambda: self.login.is_dead(token, request))
+        return self.run_cancellable(lambda: self.login.is_token_invalid(token, request))
 
 
 def data_of(answer: Any, key: str = "data") -> Json:
@@ -267,7 +269,7 @@ def _retry_delay(state: RetryCallState) -> float:
     return max(_retry_after_header_seconds(state), _backoff(state))
 
 
-def _should_give_up(state: RetryCallState) -> bool:
+def _should_stop_retrying(state: RetryCallState) -> bool:
     return _retry_after_header_seconds(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(
         state
     )

@@ -13,7 +13,7 @@ from bridge.servers.vault.http import HttpError, HvacAdapter, Json
 _PROBE_INCREMENT = 10 * 365 * 86400
 """Seconds by which a token is renewed to find its maximum TTL."""
 
-_CAPPED = "TTL value is capped"
+_TTL_CAPPED_WARNING = "TTL value is capped"
 """Vault's warning for a renewal that reaches the maximum TTL."""
 
 _MAX_AGENT_TOKEN_TTL = 7 * 86400.0
@@ -55,22 +55,22 @@ def find_token_expiry(api: HvacAdapter) -> TokenExpiry | None:
 
 def is_renewal_capped_by_max_ttl(renewal: Json) -> bool:
     """Return whether Vault's answer to a renewal says that the token has reached a maximum TTL."""
-    return any(_CAPPED in warning for warning in renewal.get("warnings") or ())
+    return any(_TTL_CAPPED_WARNING in warning for warning in renewal.get("warnings") or ())
 
 
 def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
     if not token.get("expire_time"):
         return inf
     if not token.get("renewable"):
-        return _expiry(token)
+        return _parse_expire_time(token)
     # No lookup shows the maximum TTL of a mount or a role. A renewal beyond it is cut to it.
     try:
         answer = api.tokens.renew_self(increment=_PROBE_INCREMENT)
     except HttpError:
-        return _expiry(token)  # nobody can renew it
+        return _parse_expire_time(token)  # nobody can renew it
     try:
         if is_renewal_capped_by_max_ttl(answer):
-            return _expiry(api.tokens.lookup_self()["data"])
+            return _parse_expire_time(api.tokens.lookup_self()["data"])
     finally:
         # Give it the TTL of an ordinary renewal again, but no less than it had.
         if not token.get("period"):
@@ -81,5 +81,5 @@ def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
     return inf
 
 
-def _expiry(token: Json) -> float:
+def _parse_expire_time(token: Json) -> float:
     return parse_nanoseconds(token["expire_time"]) / 1e9

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from bridge.errors import LoginRefused, VaultUnreachable
-from bridge.servers.vault.http import FORCED_TOKEN, Http, HttpError
+from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, Http, HttpError
 
 
 def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
@@ -25,8 +25,8 @@ def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
             f"{file} wraps something else than a secret id of auth/{mount}",
             hint="somebody may have put it there: find out who, and make a fresh one",
         )
-    if http.replaces_tokens():
-        raise LoginRefused(f"the secret id cannot be unwrapped: {FORCED_TOKEN}")
+    if http.does_proxy_replace_tokens():
+        raise LoginRefused(f"the secret id cannot be unwrapped: {PROXY_REPLACES_TOKENS_HINT}")
     try:
         return str(http.api(token).wrapping.unwrap()["data"]["secret_id"])
     except HttpError as error:

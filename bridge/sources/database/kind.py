@@ -21,7 +21,7 @@ from bridge.sources.checks import (
     TERMINATE_CONNECTIONS_SQL,
     check_username_and_password,
     rounded_up_duration,
-    sql_of,
+    statements_as_sql_text,
     statements_close_connections,
 )
 from bridge.sources.database.source import DatabaseRole
@@ -116,11 +116,11 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
                     "whatever the role"
                     " says"
                 )
-        yield from check_role(source, role, desired, cap)
+        yield from check_role_ttls(source, role, desired, cap)
         yield from check_mongodb_revocation_database(
             source, UserLocation.read(seen.user_place), where
         )
-        yield from check_revocation(source, definition, where)
+        yield from check_revocation_statements(source, definition, where)
 
 
 _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
@@ -132,14 +132,16 @@ _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECA
 """An ACL rule of Redis or Valkey."""
 
 
-def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Iterator[Finding]:
+def check_revocation_statements(
+    source: Source, role: Mapping[str, Any], where: str
+) -> Iterator[Finding]:
     """Report a role whose revocation leaves the user, or leaves its connections open.
 
     The bridge may not read which plugin a role uses, so the database is inferred from the creation
     statements.
     """
-    creation = sql_of(role.get("creation_statements"))
-    revocation = sql_of(role.get("revocation_statements")).strip()
+    creation = statements_as_sql_text(role.get("creation_statements"))
+    revocation = statements_as_sql_text(role.get("revocation_statements")).strip()
     if _MYSQL.search(creation):
         yield from check_mysql_role_keeps_definers(source, creation, revocation, where)
     # A role's statements replace Vault's default ones, and a MySQL user never expires by itself.
@@ -175,7 +177,7 @@ def check_revocation(source: Source, role: Mapping[str, Any], where: str) -> Ite
     yield Finding(Level.WARNING, where, message)
 
 
-def check_role(
+def check_role_ttls(
     source: Source, role: RoleDocument, desired: Desired, cap: str = ""
 ) -> Iterator[Finding]:
     """Report for each secret of a role whether its leases outlast a rollout and an outage.
@@ -185,30 +187,30 @@ def check_role(
     """
     timeout = desired.rollout.timeout
     for secret in desired.secrets:
-        if _holds_lease_written_by_pipeline(secret, source):
+        if _is_kv_secret_with_lease_of_role(secret, source):
             where = f"secrets.{secret.name}.kv.lease"
         elif secret.source == source:
             where = f"secrets.{secret.name}"
         else:
             continue
 
-        if error := _ttl_error(source, role, secret, timeout):
+        if error := _why_role_ttls_are_too_short(source, role, secret, timeout):
             yield Finding(Level.ERROR, where, error + cap, Exit.HELD)
             continue
         lease, most = rounded_up_duration(role.default_ttl), rounded_up_duration(role.max_ttl)
         message = f"{source} gives leases of {lease}, renewable up to {most}"
-        if _holds_lease_written_by_pipeline(secret, source):
+        if _is_kv_secret_with_lease_of_role(secret, source):
             message += ": the pipeline must write a new version before that"
         yield Finding(Level.OK, where, message + cap)
 
 
-def _holds_lease_written_by_pipeline(secret: DesiredSecret, source: Source) -> bool:
+def _is_kv_secret_with_lease_of_role(secret: DesiredSecret, source: Source) -> bool:
     """Return whether a pipeline writes credentials of this role to the secret's KV path."""
     lease = secret.content.lease
     return lease is not None and lease.role == source
 
 
-def _ttl_error(
+def _why_role_ttls_are_too_short(
     source: Source, role: RoleDocument, secret: DesiredSecret, timeout: float
 ) -> str | None:
     """Return the message that a role's TTLs are too short for a secret; None if they suffice."""
@@ -222,7 +224,7 @@ def _ttl_error(
             f"({rounded_up_duration(MIN_OUTAGE_TOLERANCE)}): set"
             f" the role's `default_ttl` to {rounded_up_duration(min_ttl)} or more"
         )
-    if _holds_lease_written_by_pipeline(secret, source):
+    if _is_kv_secret_with_lease_of_role(secret, source):
         return None  # the bridge does not know when a pipeline replaces its credential
     remaining = secret.lease.rotate_before * role.max_ttl
     if remaining < 2 * timeout:
@@ -234,3 +236,8 @@ def _ttl_error(
             " the role's `max_ttl` higher, or `rotate_before`"
         )
     return None
+
+
+# Former names, which are released.
+check_revocation = check_revocation_statements
+check_role = check_role_ttls

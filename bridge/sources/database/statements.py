@@ -10,10 +10,10 @@ from bridge.model.stored.user_location import UserLocation
 from bridge.model.versions.source import Source
 
 _GRANT = re.compile(r"\bGRANT\s+([^;]*?)\s+(ON|TO)\b", re.IGNORECASE)
-_DEFINES = re.compile(
+_RIGHT_TO_DEFINE_OBJECTS = re.compile(
     r"(^|,)\s*(ALL(\s+PRIVILEGES)?|CREATE\s+(VIEW|ROUTINE)|TRIGGER|EVENT)\s*(,|$)", re.IGNORECASE
 )
-_DROPS = re.compile(r"\bDROP\s+USER\b", re.IGNORECASE)
+_DROP_USER = re.compile(r"\bDROP\s+USER\b", re.IGNORECASE)
 
 
 def check_mongodb_revocation_database(
@@ -35,7 +35,7 @@ def check_mysql_role_keeps_definers(
     source: Source, creation: str, revocation: str, where: str
 ) -> Iterator[Finding]:
     """Report a role of MariaDB or MySQL that drops users on whom objects may depend."""
-    drops_user = not revocation or _DROPS.search(revocation)  # so does Vault's default
+    drops_user = not revocation or _DROP_USER.search(revocation)  # so does Vault's default
     if not drops_user or "definer" in revocation.lower():
         return
     danger = (
@@ -44,7 +44,7 @@ def check_mysql_role_keeps_definers(
     )
     remedy = "take the role of `vault-bridge database setup`, which locks such a user instead"
     grants = [(granted, word.upper()) for granted, word in _GRANT.findall(creation)]
-    if any(word == "ON" and _DEFINES.search(granted) for granted, word in grants):
+    if any(word == "ON" and _RIGHT_TO_DEFINE_OBJECTS.search(granted) for granted, word in grants):
         yield Finding(Level.WARNING, where, f"users of {source} {danger}: {remedy}")
     elif any(word == "TO" for _, word in grants):
         # Only the database knows the rights of its own roles.

@@ -8,7 +8,7 @@ from bridge.model.versions.documents import Document, KvDocument
 from bridge.model.versions.source import Source
 
 
-def scheduled_deletion(source: Source, document: Document, now: float) -> str | None:
+def warning_if_deletion_is_scheduled(source: Source, document: Document, now: float) -> str | None:
     """Return the warning for a path's current version; None if Vault will not delete it."""
     if not isinstance(document, KvDocument):
         return None

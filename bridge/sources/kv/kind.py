@@ -17,7 +17,7 @@ from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
-from bridge.sources.kv.expiry import scheduled_deletion
+from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
 from bridge.sources.kv.metadata import parse_kv_metadata as parse_kv_metadata  # noqa: PLC0414 - released
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
@@ -186,7 +186,7 @@ class Kv(Kind[KvPath, KvSection]):
             return
         if isinstance(current, Identity):
             yield Finding(Level.OK, where, f"{source} is at version {current.version}")
-            if warning := scheduled_deletion(source, seen, now):
+            if warning := warning_if_deletion_is_scheduled(source, seen, now):
                 yield Finding(Level.WARNING, where, warning)
         else:
             reason, message = current
@@ -268,7 +268,9 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
         for number, tree in enumerate(desired.trees):
             if tree.place == source:
                 paths = [path for path in seen.paths if tree.includes(path)]
-                yield from _check_tree(vault, tree, f"trees.{number}", paths, seen)
+                yield from _check_tree_size_and_permissions(
+                    vault, tree, f"trees.{number}", paths, seen
+                )
                 if paths:
                     yield from _check_delete_version_after(
                         vault, source.below(paths[0]), f"trees.{number}", now
@@ -283,11 +285,11 @@ def _check_delete_version_after(
         document = parse_kv_metadata(vault.kv.metadata(sample))
     except (VaultError, *PARSE_ERRORS):
         return  # other checks report an outage and missing rights
-    if warning := scheduled_deletion(sample, document, now):
+    if warning := warning_if_deletion_is_scheduled(sample, document, now):
         yield Finding(Level.WARNING, where, f"{warning}. Check the tree's other paths too")
 
 
-def _check_tree(
+def _check_tree_size_and_permissions(
     vault: Vault, tree: Tree, where: str, paths: list[str], listing: PathList
 ) -> Iterator[Finding]:
     """Report a tree's size, its unlistable folders, and whether its paths may be read.

@@ -29,23 +29,26 @@ def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
             if version.get("deletion_time")
             else None,
             bool(version.get("destroyed")),
-            _created_by(version) + (declared if str(number) == current else ()),
+            _parse_created_by(version) + (declared if str(number) == current else ()),
         )
         for number, version in (raw.get("versions") or {}).items()
     }
     for created in (raw["created_time"], *(version.created for version in versions.values())):
         parse_nanoseconds(created)
     return KvDocument(
-        intern(raw["created_time"]), int(current), versions, _bridge_custom_metadata(custom)
+        intern(raw["created_time"]),
+        int(current),
+        versions,
+        _custom_metadata_with_bridge_prefix(custom),
     )
 
 
-def _bridge_custom_metadata(custom: object) -> tuple[tuple[str, str], ...]:
+def _custom_metadata_with_bridge_prefix(custom: object) -> tuple[tuple[str, str], ...]:
     pairs = custom.items() if isinstance(custom, Mapping) else ()
     return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
 
 
-def _created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+def _parse_created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
     """Return who wrote a version, if Vault reports it."""
     author = version.get("created_by")
     pairs = author.items() if isinstance(author, Mapping) else ()

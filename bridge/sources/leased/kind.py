@@ -19,11 +19,11 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
-from bridge.sources.database.kind import check_role
+from bridge.sources.database.kind import check_role_ttls
 from bridge.sources.database.statements import check_mongodb_revocation_database
 from bridge.sources.kind import NewCredential, config_keys_of
 from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
-from bridge.sources.leased.source import LeasedPath, digest_of
+from bridge.sources.leased.source import LeasedPath, digest_of_request_parameters
 from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import (
     ValidationErrors,
@@ -82,7 +82,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             endpoint=endpoint,
             method="GET" if section.method == "GET" else "POST",  # PUT is the same to Vault
             data=section.data,
-            digest=digest_of(section.data),
+            digest=digest_of_request_parameters(section.data),
             ready_after=section.ready_after,
         )
 
@@ -103,7 +103,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
     def look(self, vault: Vault, source: LeasedPath, *, patient: bool) -> Document:
         """Return the role's lease durations, if the engine has roles and keeps them there."""
         roles = vault.leases.roles
-        roles.require_own_namespace(source, retry=patient)
+        roles.require_role_in_bridge_namespace(source, retry=patient)
         for api_path in source.role_paths:
             role = roles.find(source, api_path, patient=patient)
             if role is None:
@@ -145,9 +145,9 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
         del now
         where = config_keys_of(source, desired)
-        yield from list(check_username_and_password(source, desired)) or _check_split_credentials(
-            source, desired
-        )
+        yield from list(
+            check_username_and_password(source, desired)
+        ) or _check_for_fields_split_across_secrets(source, desired)
         try:
             methods = vault.leases.roles.issuing_http_methods(source)
         except VaultRefused as error:
@@ -162,7 +162,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             return
         unknown = "whether it accepts the request and has the fields that are used"
         if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
-            yield from check_role(source, seen, desired)
+            yield from check_role_ttls(source, seen, desired)
             yield from check_mongodb_revocation_database(
                 source, UserLocation.read(seen.user_place), where
             )
@@ -172,7 +172,9 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         yield Finding(Level.NOTE, where, message)
 
 
-def _check_split_credentials(source: LeasedPath, desired: Desired) -> Iterator[Finding]:
+def _check_for_fields_split_across_secrets(
+    source: LeasedPath, desired: Desired
+) -> Iterator[Finding]:
     names = {secret.name for secret in desired.secrets if secret.source == source}
     for hold in holds_for_fields_split_across_secrets(desired):
         if hold.secret in names:

@@ -15,7 +15,7 @@ from typing import Any, ClassVar
 
 from bridge.model.versions.source import Source
 
-_BY_ROLE = ("creds", "sts")
+_ENDPOINTS_FOLLOWED_BY_ROLE = ("creds", "sts")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -92,7 +92,7 @@ class LeasedPath(Source):
     def role_paths(self) -> tuple[str, ...]:
         """Candidate API paths of the role behind ``MOUNT/creds/ROLE``; empty for other forms."""
         *mount, verb, role = f"{self.mount}/{self.endpoint}".split("/")
-        if not mount or verb not in _BY_ROLE:
+        if not mount or verb not in _ENDPOINTS_FOLLOWED_BY_ROLE:
             return ()
         return tuple("/".join((*mount, folder, role)) for folder in ("roles", "role"))
 
@@ -107,7 +107,11 @@ class LeasedPath(Source):
         return "Vault gives a leased credential out once, and it is in its Docker secret only"
 
 
-def digest_of(data: Mapping[str, Any]) -> str:
+def digest_of_request_parameters(data: Mapping[str, Any]) -> str:
     """Return a hash of request parameters that does not depend on their order."""
     text = json.dumps(data, sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16] if data else ""
+
+
+# Former names, which are released.
+digest_of = digest_of_request_parameters

@@ -101,7 +101,7 @@ def _extensions(certificate: Certificate) -> list[x509.ExtensionType]:
     return []
 
 
-def forbidden_name(
+def name_forbidden_by_constraints(
     issuer: Certificate, hosts: Iterable[str], addresses: Iterable[str]
 ) -> str | None:
     """Return a host name or an IP address that an issuer's name constraints rule out."""
@@ -126,12 +126,12 @@ def _constraints_forbid_name(
         tree for tree in constraints.permitted_subtrees or () if isinstance(tree, name_type)
     ]
     excluded = [tree for tree in constraints.excluded_subtrees or () if isinstance(tree, name_type)]
-    if permitted and not any(_is_name_in_subtree(text, tree) for tree in permitted):
+    if permitted and not any(_matches_name_constraint(text, tree) for tree in permitted):
         return True
-    return any(_is_name_in_subtree(text, tree) for tree in excluded)
+    return any(_matches_name_constraint(text, tree) for tree in excluded)
 
 
-def _is_name_in_subtree(text: str, tree: x509.GeneralName) -> bool:
+def _matches_name_constraint(text: str, tree: x509.GeneralName) -> bool:
     if not isinstance(tree, x509.DNSName):
         return ip_address(text) in tree.value
     host, domain = text.lower(), tree.value.lower()
@@ -141,6 +141,7 @@ def _is_name_in_subtree(text: str, tree: x509.GeneralName) -> bool:
 
 
 # Former names, which are released.
+forbidden_name = name_forbidden_by_constraints
 read = parse_certificate
 read_all = parse_certificate_bundle
 longest_lived_path = longest_lived_path_to_root

@@ -63,7 +63,7 @@ def check_role_supports_request(
         yield Finding(Level.NOTE, where, message)
 
 
-def check_validity(
+def check_new_certificate_would_be_valid(
     role: Mapping[str, Any], lifetime: float, vault_ahead: float, where: str, now: float
 ) -> Iterator[Finding]:
     """Report settings and clock skew that make a new certificate invalid, or Vault refuse it."""
@@ -96,12 +96,12 @@ def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Find
     """Report the keystores whose password cannot be used."""
     for secret in (secret for secret in desired.secrets if secret.source == source):
         try:
-            keystore.passwords_of(secret.content)
+            keystore.read_keystore_passwords(secret.content)
         except VaultRefused as error:
             yield Finding(Level.ERROR, f"secrets.{secret.name}", str(error), Exit.HELD)
 
 
-def check_key_pairs(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+def check_private_key_has_certificate(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     """Report a secret with a private key but no certificate; each secret gets its own pair."""
     for secret in (secret for secret in desired.secrets if secret.source == source):
         with suppress(ContentRefused):  # reported with the configuration
@@ -127,7 +127,7 @@ def certificate_lifetime(source: PkiRole, limits: RoleDocument) -> float:
     return min(source.ttl or limits.default_ttl, limits.max_ttl)
 
 
-def check_lifetime(
+def check_certificate_lifetime(
     source: PkiRole,
     limits: RoleDocument,
     issuer: IssuerDocument,
@@ -180,6 +180,9 @@ def check_lifetime(
 
 
 # Former names, which are released.
+check_validity = check_new_certificate_would_be_valid
+check_key_pairs = check_private_key_has_certificate
+check_lifetime = check_certificate_lifetime
 check_older_policy = check_for_outdated_policy
 check_passwords = check_keystore_passwords
 check_abilities = check_role_supports_request

@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-class _KnownIssuer(NamedTuple):
+class _CachedIssuer(NamedTuple):
     """An issuer as it was last read: its id in Vault, and the path from it up to a root."""
 
     reference: str
     path: tuple[chain.Certificate, ...]
 
 
-_KNOWN_ISSUERS: dict[tuple[str, str, str], _KnownIssuer] = {}
+_CACHED_ISSUERS: dict[tuple[str, str, str], _CachedIssuer] = {}
 """The issuers that this process has read, by namespace, mount and fingerprint.
 
 It saves a search of the mount, and keeps the chain of an issuer that is deleted from it.
@@ -43,7 +43,7 @@ def read_issuer_with_chain(
 ) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
     entry = _read_issuer_from_vault(vault, source, reference, retry=patient)
-    path = _cache_chain(entry, source, reference)
+    path = _parse_and_cache_issuer_chain(entry, source, reference)
     signer, first_to_expire = path[0], min(path, key=chain.not_after)
     revoked = (
         signer if entry.get("revoked") else _revoked_issuer(vault, source, path, retry=patient)
@@ -70,9 +70,9 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
         fingerprint: Names the issuer, which need not be the role's any more.
     """
     key = source.namespace, source.mount, fingerprint
-    if key not in _KNOWN_ISSUERS:
-        _read_all_issuers(vault, source)
-    issuer = _KNOWN_ISSUERS.get(key)
+    if key not in _CACHED_ISSUERS:
+        _cache_all_issuers_of_mount(vault, source)
+    issuer = _CACHED_ISSUERS.get(key)
     if issuer is None:
         return None
     with suppress(VaultRefused):
@@ -84,28 +84,28 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
     return chain.subject_name(revoked) if revoked else None
 
 
-def _read_all_issuers(vault: Vault, source: PkiRole) -> None:
-    """Fill ``_KNOWN_ISSUERS`` with the issuers of a mount, whose list needs no policy rule."""
+def _cache_all_issuers_of_mount(vault: Vault, source: PkiRole) -> None:
+    """Fill ``_CACHED_ISSUERS`` with the issuers of a mount, whose list needs no policy rule."""
     references: Sequence[str] = ()
     with suppress(VaultRefused):  # the mount is gone, or has no issuer
         references = vault.list_keys(source, f"{source.mount}/issuers")
     for reference in references:
         with suppress(VaultRefused):
-            _cache_chain(
+            _parse_and_cache_issuer_chain(
                 _read_issuer_from_vault(vault, source, reference, retry=True), source, reference
             )
 
 
-def _cache_chain(
+def _parse_and_cache_issuer_chain(
     entry: Mapping[str, Any], source: PkiRole, reference: str
 ) -> tuple[chain.Certificate, ...]:
-    """Return the path from an issuer up to a root, and keep it in ``_KNOWN_ISSUERS``."""
+    """Return the path from an issuer up to a root, and keep it in ``_CACHED_ISSUERS``."""
     signer = chain.parse_certificate(entry["certificate"])
     path = chain.longest_lived_path_to_root(
         signer, [chain.parse_certificate(pem) for pem in entry.get("ca_chain") or ()]
     )
     key = source.namespace, source.mount, chain.fingerprint(signer)
-    _KNOWN_ISSUERS[key] = _KnownIssuer(entry.get("issuer_id") or reference, path)
+    _CACHED_ISSUERS[key] = _CachedIssuer(entry.get("issuer_id") or reference, path)
     return path
 
 
@@ -151,7 +151,7 @@ def _why_issuer_cannot_sign(
     if "usage" in entry and "issuing-certificates" not in entry["usage"]:
         return f"the `usage` of the issuer {signer} lacks `issuing-certificates`"
     for issuer in path:
-        if name := chain.forbidden_name(issuer, host_names(source), source.ip_sans):
+        if name := chain.name_forbidden_by_constraints(issuer, host_names(source), source.ip_sans):
             return f"the name constraints of the issuer {chain.subject_name(issuer)} forbid {name}"
     return ""
 

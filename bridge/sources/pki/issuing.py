@@ -32,7 +32,7 @@ def prepare_certificate_issuing(
     The recorded issuer and chain are read in the same way as by a poll. Two different ways to
     identify them could disagree forever.
     """
-    passwords = keystore.passwords_of(action.content)
+    passwords = keystore.read_keystore_passwords(action.content)
     issuer = requests.read_signing_issuer(vault, source)
     if problem := source.why_no_certificate(issuer, time.time()):
         raise VaultRefused(Reason.CERTIFICATE_INVALID, problem)
@@ -44,7 +44,7 @@ def prepare_certificate_issuing(
     def make() -> NewCredential:
         credential = issue()
         try:
-            _raise_if_invalid(credential, vault_ahead)
+            _raise_if_certificate_is_not_valid_now(credential, vault_ahead)
             return _with_labels_and_keystores(credential, issuer, action.secret, passwords)
         except Exception:
             credential.let_go()
@@ -53,7 +53,7 @@ def prepare_certificate_issuing(
     return make
 
 
-def _raise_if_invalid(credential: NewCredential, vault_ahead: float) -> None:
+def _raise_if_certificate_is_not_valid_now(credential: NewCredential, vault_ahead: float) -> None:
     certificate = chain.parse_certificate(credential.fields["certificate"])
     path = chain.longest_lived_path_to_root(
         certificate, chain.parse_certificate_bundle(credential.fields["ca_chain"])

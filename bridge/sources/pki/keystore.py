@@ -12,7 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.runtime.text_files import MIB, read_text
 
 
-def passwords_of(content: Content) -> dict[str, Concealed]:
+def read_keystore_passwords(content: Content) -> dict[str, Concealed]:
     """Return the password of each file that is a keystore; raises as ``read_password`` does."""
     files = content.by_file.items()
     return {file: read_password(c.password_file) for file, c in files if c.format == Format.PKCS12}
@@ -57,4 +57,5 @@ def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) ->
 
 
 # Former names, which are released.
+passwords_of = read_keystore_passwords
 pack = pack_keystore

@@ -27,12 +27,12 @@ from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
 from bridge.sources.pki import requests
 from bridge.sources.pki.checks import (
     certificate_lifetime,
+    check_certificate_lifetime,
     check_for_outdated_policy,
-    check_key_pairs,
     check_keystore_passwords,
-    check_lifetime,
+    check_new_certificate_would_be_valid,
+    check_private_key_has_certificate,
     check_role_supports_request,
-    check_validity,
 )
 from bridge.sources.pki.source import FIELDS, PARAMETERS, PkiRole
 from bridge.sources.validation import (
@@ -46,19 +46,19 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-def _validate_name(value: str) -> str:
+def _validate_certificate_name(value: str) -> str:
     if "," in value or value.split() != [value]:
         raise ValueError("one name is needed, without commas or spaces; list the others after it")
     return value
 
 
 def _validate_uri(value: str) -> str:
-    if not urlsplit(_validate_name(value)).scheme:
+    if not urlsplit(_validate_certificate_name(value)).scheme:
         raise ValueError("a URI with its scheme is needed, as in spiffe://example.net/shop")
     return value
 
 
-def _validate_address(value: str) -> str:
+def _validate_ip_address(value: str) -> str:
     try:
         return str(ip_address(value))
     except ValueError:
@@ -74,9 +74,9 @@ class PkiSection(Model):
     """Name of the role."""
     common_name: Text | None = None
     """The certificate's common name. It may be absent if the role has `require_cn=false`."""
-    alt_names: list[Annotated[Text, AfterValidator(_validate_name)]] = Field(default=[])
+    alt_names: list[Annotated[Text, AfterValidator(_validate_certificate_name)]] = Field(default=[])
     """Further host names or email addresses."""
-    ip_sans: list[Annotated[Text, AfterValidator(_validate_address)]] = Field(default=[])
+    ip_sans: list[Annotated[Text, AfterValidator(_validate_ip_address)]] = Field(default=[])
     """IP addresses."""
     ttl: Interval | None = None
     """How long each certificate is valid. Default: the role's TTL."""
@@ -188,23 +188,23 @@ class Pki(Kind[PkiRole, PkiSection]):
         needed = tuple(rule for rule in self.rules(source) if rule not in optional)
         lacking = list(check_capabilities(vault, where, needed))
         yield from lacking
-        yield from check_key_pairs(source, desired)
+        yield from check_private_key_has_certificate(source, desired)
         yield from check_keystore_passwords(source, desired)
         try:
             if not lacking:
                 yield from check_for_outdated_policy(vault, source, issuer_rule, where)
             role = requests.read_pki_role(vault, source)
             limits = requests.effective_certificate_ttls(vault, source, role)
-            is_known = requests.is_lifetime_known(vault, source, role)
+            is_known = requests.is_certificate_lifetime_known(vault, source, role)
             vault_ahead = requests.vault_clock_ahead_by(vault)
         except VaultError as error:
             yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
         yield from check_role_supports_request(source, role, where)
-        yield from check_validity(
+        yield from check_new_certificate_would_be_valid(
             role, certificate_lifetime(source, limits), vault_ahead, where, now
         )
-        yield from check_lifetime(source, limits, seen, desired, now, is_known=is_known)
+        yield from check_certificate_lifetime(source, limits, seen, desired, now, is_known=is_known)
 
 
 def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
@@ -215,4 +215,6 @@ def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
 
 
 # Former names, which are released.
+check_key_pairs = check_private_key_has_certificate
+check_lifetime = check_certificate_lifetime
 check_abilities = check_role_supports_request

@@ -13,9 +13,9 @@ from bridge.sources.pki.source import PkiRole
 
 Role = Mapping[str, Any]
 
-_LABEL = r"[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
-_HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}\.?")
-_LOCAL = ("localhost", "localdomain")
+_DNS_LABEL = r"[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
+_HOST = re.compile(rf"(?:\*\.)?(?:{_DNS_LABEL}\.)*{_DNS_LABEL}\.?")
+_LOCALHOST_NAMES = ("localhost", "localdomain")
 
 
 def host_names(source: PkiRole) -> list[str]:
@@ -38,15 +38,15 @@ def _punycode(name: str) -> str:
 
 def messages_for_refused_names(source: PkiRole, role: Role) -> Iterator[str]:
     """Yield each name that a certificate certainly cannot have, with the remedy."""
-    yield from _common_name_refusals(source, role)
+    yield from _messages_for_refused_common_name(source, role)
     for name in _alternative_names(source):
         if _would_vault_omit_name(name, role):
             if name in source.alt_names:  # a common name need not be a host's
                 yield f"{name} is no host name, so Vault leaves it out: correct or remove it"
-        elif remedy := _remedy_if_refused(name if "@" in name else _punycode(name), role):
+        elif remedy := _hint_if_role_refuses_name(name if "@" in name else _punycode(name), role):
             yield f"{source} does not allow {name}: {remedy}"
-    yield from _address_refusals(source, role)
-    yield from _uri_refusals(source, role)
+    yield from _messages_for_refused_ip_sans(source, role)
+    yield from _messages_for_refused_uri_sans(source, role)
 
 
 def _would_vault_omit_name(name: str, role: Role) -> bool:
@@ -67,7 +67,7 @@ def allowed_names_depend_on_requester(role: Role) -> bool:
     return any(role.get(key) for key in keys)
 
 
-def _common_name_refusals(source: PkiRole, role: Role) -> Iterator[str]:
+def _messages_for_refused_common_name(source: PkiRole, role: Role) -> Iterator[str]:
     name, validations = source.common_name, role.get("cn_validations") or ()
     if not name:
         if role.get("require_cn"):
@@ -78,11 +78,11 @@ def _common_name_refusals(source: PkiRole, role: Role) -> Iterator[str]:
     form = "email" if "@" in name else "hostname"
     if validations and form not in validations:
         yield f"{source} does not allow {name}: add `{form}` to its `cn_validations`"
-    elif remedy := _remedy_if_refused(name, role):
+    elif remedy := _hint_if_role_refuses_name(name, role):
         yield f"{source} does not allow {name}: {remedy}"
 
 
-def _remedy_if_refused(name: str, role: Role) -> str | None:
+def _hint_if_role_refuses_name(name: str, role: Role) -> str | None:
     domain = name.rpartition("@")[2]
     if "*" in domain and role.get("allow_wildcard_certificates") is False:
         return "set `allow_wildcard_certificates=true` on it"
@@ -106,8 +106,8 @@ def _is_in_allowed_domains(name: str, role: Role) -> bool:
     parent = domain.partition(".")[2] if "*" in domain else None
     subdomains = role.get("allow_subdomains")
     if role.get("allow_localhost"):
-        is_subdomain = subdomains and domain.rpartition(".")[2] in _LOCAL
-        if is_subdomain or (parent or domain) in _LOCAL:
+        is_subdomain = subdomains and domain.rpartition(".")[2] in _LOCALHOST_NAMES
+        if is_subdomain or (parent or domain) in _LOCALHOST_NAMES:
             return True
     return any(
         _allowed_domain_covers_name(allowed, name, parent, role)
@@ -131,16 +131,16 @@ def _allowed_domain_covers_name(
     if not role.get("allow_glob_domains") or "*" not in allowed:
         return False
     if _is_openbao_role(role):
-        return _matches(name, allowed)
-    return _matches(name.lower(), allowed.lower())
+        return _matches_vault_glob(name, allowed)
+    return _matches_vault_glob(name.lower(), allowed.lower())
 
 
-def _matches(text: str, glob: str) -> bool:
+def _matches_vault_glob(text: str, glob: str) -> bool:
     """Match a glob as Vault does: only ``*`` is special."""
     return fnmatchcase(text, re.sub(r"[?\[]", r"[\g<0>]", glob))
 
 
-def _address_refusals(source: PkiRole, role: Role) -> Iterator[str]:
+def _messages_for_refused_ip_sans(source: PkiRole, role: Role) -> Iterator[str]:
     if source.ip_sans and not role.get("allow_ip_sans"):
         yield f"{source} allows no `ip_sans`: set `allow_ip_sans=true` on it"
         return
@@ -150,12 +150,12 @@ def _address_refusals(source: PkiRole, role: Role) -> Iterator[str]:
             yield f"{source} does not allow {address}: add it to its `allowed_ip_sans_cidr`"
 
 
-def _uri_refusals(source: PkiRole, role: Role) -> Iterator[str]:
+def _messages_for_refused_uri_sans(source: PkiRole, role: Role) -> Iterator[str]:
     allowed = role.get("allowed_uri_sans") or ()
     if role.get("allowed_uri_sans_template") and any("{{" in glob for glob in allowed):
         return
     for uri in source.uri_sans:
-        if not any(_matches(uri, glob) for glob in allowed):
+        if not any(_matches_vault_glob(uri, glob) for glob in allowed):
             yield f"{source} does not allow {uri}: add it to its `allowed_uri_sans`"
 
 

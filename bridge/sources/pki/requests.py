@@ -57,7 +57,7 @@ def effective_certificate_ttls(
     )
 
 
-def is_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
+def is_certificate_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
     """Return whether ``effective_certificate_ttls`` rests on no guess about the server's TTLs."""
     limits = _ttls_set_on_role_or_mount(vault, source, role)
     return bool((source.ttl or limits.default_ttl) and limits.max_ttl)

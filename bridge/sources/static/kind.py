@@ -10,7 +10,7 @@ from pydantic import Field
 
 from bridge.errors import Exit, VaultError, VaultUnreachable
 from bridge.keys.base import Model
-from bridge.keys.values import Role, VaultPath, without_slashes
+from bridge.keys.values import Role, VaultPath, strip_outer_slashes
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
@@ -192,7 +192,7 @@ def _mount_and_roles_in_raw_entry(secret: Mapping[str, Any]) -> tuple[str, list[
     static = as_mapping(secret.get("static"))
     roles = static.get("roles")
     names = [str(role).strip() for role in roles] if isinstance(roles, list) else []
-    return without_slashes(str(static.get("mount"))), names
+    return strip_outer_slashes(str(static.get("mount"))), names
 
 
 def check_static_roles(
@@ -210,7 +210,7 @@ def check_static_roles(
             )
             yield Finding(Level.WARNING, where, message)
             continue
-        yield from _check_schedules(document, where, timeout)
+        yield from _check_rotation_schedules(document, where, timeout)
         for name, role in document.roles.items():
             if not role.period:
                 continue
@@ -255,7 +255,9 @@ def _check_never_rotated_roles(
             yield Finding(Level.WARNING, where, message)
 
 
-def _check_schedules(document: StaticDocument, where: str, timeout: float) -> Iterator[Finding]:
+def _check_rotation_schedules(
+    document: StaticDocument, where: str, timeout: float
+) -> Iterator[Finding]:
     """Report on roles with a ``rotation_schedule``. Vault reports only each next rotation."""
     times = {name: role.scheduled for name, role in document.roles.items() if role.scheduled}
     if not times:

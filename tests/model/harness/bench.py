@@ -20,7 +20,7 @@ from bridge.model.cycle.world import World
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import labels_by_service
+from bridge.model.versions.labels import label_names_by_service
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.read import look_up_generation, read_vault_view
 from bridge.runtime import logs
@@ -405,7 +405,7 @@ class Bench:
         alive = {raw["ID"] for raw in self.swarm.services()}
         for raw in self.swarm.secrets():
             labels = raw["Spec"]["Labels"]
-            by_service = labels_by_service(labels)
+            by_service = label_names_by_service(labels)
             for gone in by_service.keys() - alive:
                 assert by_service[gone] == {quarantine_label_name(gone)}, raw
                 assert Quarantine.read(labels[quarantine_label_name(gone)]).by in (

@@ -12,7 +12,7 @@ from typing import Any, cast
 from bridge.config import Configuration
 from bridge.errors import AnswerLost, SwarmError
 from bridge.loop.controller import Loop
-from bridge.model.cycle.leadership import LeaderLeaseHolder, lease_config_name
+from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config_name
 from bridge.model.versions.labels import ACCESSOR
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
@@ -138,7 +138,7 @@ class Machine:
         token = vault.leases.tokens.get(args[0]) if name == "renew_token" else None
         if token and token.renewed is not None:
             return  # it is permanent
-        config = swarm.config(lease_config_name("default")) or {}
+        config = swarm.config(leader_lease_config_name("default")) or {}
         holder = LeaderLeaseHolder.read(config.get("Spec", {}).get("Labels") or {})
         if not (self.fenced and holder and self.bridge.is_holder(holder)):
             self.wrong.append(name)

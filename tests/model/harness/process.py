@@ -226,7 +226,7 @@ class _EagerWatcher(VaultWatcher):
     late: Collection[Source] = ()
 
     def read_all_due(self) -> None:
-        if not self.is_slowed_at_rest:
+        if not self.polls_slower_at_rest:
             self._schedule.make_all_due(self._clock.boot())
         super().read_all_due()
 

@@ -178,7 +178,7 @@ class Promises(CrashLoops):
             return True
         versions = self.look().version_by_id
         for left in map(versions.get, before - after):
-            if left is None or left.removed or left.declared_unused or self.has_ended(left):
+            if left is None or left.removed or left.declared_unused_at or self.has_ended(left):
                 return True
             if left.leased and (left.leased.is_retiring_or_invalid or left.leased.at_once):
                 return True

@@ -17,11 +17,11 @@ from bridge.decide.reuse.results import SecretResult
 from bridge.decide.services.progress import candidate_version_ids
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.memory import Memory, Outcome
-from bridge.model.cycle.plan import Plan, only_mirrors, without_postponable_actions
+from bridge.model.cycle.plan import Plan, only_mirrors_kv_versions, without_postponable_actions
 from bridge.model.cycle.world import World
 from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.links import LinkedObjects
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
@@ -120,7 +120,7 @@ class CheckedView(ViewWithVersionsAndKinds):
         is_new = read is not self._read
         result = super().update(read, rollout)
         if is_new:
-            full = with_kinds(with_version_ids(read), rollout)
+            full = with_service_kinds(with_version_ids(read), rollout)
             _compare("view", _comparable_view(self.view), _comparable_view(full), self._fail)
         return result
 
@@ -139,7 +139,8 @@ def _fields_of(value: Any) -> dict[str, Any]:
 def _comparable_plan(plan: Plan, world: World, *, postpones: bool) -> dict[str, Any]:
     """Return a plan's fields. The order of reports is free between secrets, that of chains not."""
     values = _fields_of(without_postponable_actions(plan) if postpones else plan)
-    values["chains"] = sorted(values["chains"], key=only_mirrors)  # as they are carried out
+    # as they are carried out
+    values["chains"] = sorted(values["chains"], key=only_mirrors_kv_versions)
     values["finished"] = plan.finished
     values["conditions"] = group_by_key(
         (condition.name, condition) for condition in plan.conditions

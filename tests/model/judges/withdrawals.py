@@ -16,7 +16,7 @@ from tests.support.fakes import Json
 
 def _has_baked(labels: dict[str, str], service_id: str) -> bool:
     record = RollRecord.read(labels.get(ROLL + service_id, ""))
-    return record is not None and record.is_closed
+    return record is not None and record.is_done_and_cannot_reopen
 
 
 class Withdrawals(Machine):

@@ -74,7 +74,7 @@ class KvStack(Stack):
         return (
             all(self.ledger.fate(write) == "readable" for write in own)
             and all(version.shape == configured.content.shape for version in versions)
-            and any(not (version.asides or version.declared_unused) for version in readable)
+            and any(not (version.asides or version.declared_unused_at) for version in readable)
         )
 
     def left_behind(self):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.desired import wave_of
+from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
@@ -75,7 +75,7 @@ class Model(Claims, Withdrawals):
                 if i in versions and versions[i].secret == version.secret
             ]
             is_rollback = any(version.order < left.order for left in newer)
-            records = (left.open_record(service_id) for left in newer)
+            records = (left.open_rollout_record(service_id) for left in newer)
             had = any(record and begun in record.baseline_ids for record in records)
             service_at_fault = (
                 own and own.by == QuarantineCause.SERVICE and is_rollback and (version.good or had)
@@ -143,7 +143,7 @@ class Model(Claims, Withdrawals):
     ) -> None:
         """No service gets an unproven version before all services of earlier waves have it."""
         view, waves = self.look(), self.desired.rollout.waves
-        own = wave_of(view.service_by_id[service_id].name, waves)
+        own = wave_index_of(view.service_by_id[service_id].name, waves)
         for version in (view.version_by_id[i] for i in after - before if i in view.version_by_id):
             left = [view.version_by_id[i] for i in before if i in view.version_by_id]
             is_rollback = any(m.secret == version.secret and version.order < m.order for m in left)
@@ -158,8 +158,10 @@ class Model(Claims, Withdrawals):
             for other in view.services:
                 if is_job(self.swarm.service(other.id)["Spec"]):
                     continue  # the bridge never runs it, so it proves nothing
-                if version.secret in NAMES[other.name] and wave_of(other.name, waves) < own:
-                    has_baked = version.id in other.secret_ids and not version.open_record(other.id)
+                if version.secret in NAMES[other.name] and wave_index_of(other.name, waves) < own:
+                    has_baked = version.id in other.secret_ids and not version.open_rollout_record(
+                        other.id
+                    )
                     rolled = version.finished_rollout_to(other.id) or observed.finished_rollout_to(
                         other.id
                     )

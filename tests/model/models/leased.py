@@ -526,7 +526,7 @@ class LeasedMachine(Promises):
         ]
         ends_of_retired = [life.ends for life in retired]
         newest = [own[0] for name in LEASED if (own := view.versions_of("default", name))]
-        wanted = view.running_ids | {
+        wanted = view.secret_ids_of_running_tasks | {
             v.id for v in newest if not v.is_quarantined_for_all and not v.has_failed
         }
         kept = [v for v in versions if v.id in wanted and self._is_renewable(v)]
@@ -540,7 +540,7 @@ class LeasedMachine(Promises):
                 if not self.is_valid(version):
                     life = self.credential(version)
                     assert life.ends >= life.started + life.longest - 1.5, life
-                    if version.id in view.running_ids:
+                    if version.id in view.secret_ids_of_running_tasks:
                         assert deadlines[version.secret] <= self.clock() + 1, deadlines
         assert [life.ends for life in retired] == ends_of_retired
         assert set(self.leases.history) == leases_before

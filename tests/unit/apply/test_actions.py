@@ -17,7 +17,7 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -34,7 +34,7 @@ class _Scene:
         self.clock = Clock()
         self.fake = FakeSwarm(self.clock)
         self.reads = 0
-        labels = labels_of("default", "db", identity(1))
+        labels = identity_labels("default", "db", identity(1))
         self.ids = [
             self.fake.create_secret(f"db_v{n}", Concealed(b"x"), labels) for n in range(count)
         ]
@@ -199,7 +199,7 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, mirrore
             identity=identity(1),
             content=wanted(name).content,
             docker_name=f"{name}_v1",
-            labels=labels_of("default", name, identity(1)),
+            labels=identity_labels("default", name, identity(1)),
             reason=Reason.NEW_VERSION,
             why="new",
         )

@@ -23,7 +23,14 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import ACCESSOR, LEASE, QUARANTINE, RETIRING, ROLE, labels_of
+from bridge.model.versions.labels import (
+    ACCESSOR,
+    LEASE,
+    QUARANTINE,
+    RETIRING,
+    ROLE,
+    identity_labels,
+)
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -47,7 +54,7 @@ WRITES = frozenset(
 
 def _static(role: str, name: str = "db", age: float = 100.0, retiring: str = "") -> DockerSecret:
     identity = Identity(STATIC, ROLE_PATH_CREATED, 1, timestamp(NOW - age))
-    labels = {**labels_of("default", name, identity), ROLE: role, RETIRING: retiring}
+    labels = {**identity_labels("default", name, identity), ROLE: role, RETIRING: retiring}
     return DockerSecret(f"id-{name}_{role}", f"{name}_{role}", NOW - age, labels)
 
 

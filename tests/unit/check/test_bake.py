@@ -4,7 +4,7 @@ import pytest
 
 from bridge.check.bake import check_bake
 from bridge.model.configuration.desired import Rollout
-from bridge.model.swarm.health_check import time_to_fail
+from bridge.model.swarm.health_check import seconds_until_health_check_fails
 from tests.support.builders import service_of
 
 DEFAULTS = {"Test": ["CMD", "probe"]}
@@ -27,7 +27,7 @@ QUICK = {"Interval": 2 * 10**9, "Timeout": 10**9, "Retries": 2}
 )
 def test_a_short_bake_gets_the_remedy_that_lengthens_it(in_spec, in_image, rollout, remedy):
     container = {"Healthcheck": in_spec}
-    service = service_of("api", unhealthy_after=time_to_fail(container))
+    service = service_of("api", unhealthy_after=seconds_until_health_check_fails(container))
     raw = {"Spec": {"TaskTemplate": {"ContainerSpec": container}}}
     findings = list(check_bake(service, raw, {"Config": {"Healthcheck": in_image}}, rollout))
     assert [finding.message.endswith(remedy) for finding in findings] == [True] * bool(remedy)

@@ -35,7 +35,7 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.source import Source
 from bridge.report.policy.rules import custody_hcl, pipeline_hcl, token_role_command
 from bridge.servers.vault import Vault
-from bridge.sources.database.kind import check_role
+from bridge.sources.database.kind import check_role_ttls
 from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, ROLE, desired_of, leased, wanted
@@ -56,7 +56,7 @@ def test_a_role_must_outlast_a_roll_and_an_outage(
     default: float, longest: float, level: Level, words: str
 ) -> None:
     desired = desired_of(secrets=[leased("api")], rollout=ROLLOUT)
-    (finding,) = check_role(ROLE, RoleDocument(default, longest), desired)
+    (finding,) = check_role_ttls(ROLE, RoleDocument(default, longest), desired)
     assert finding.level == level
     assert words in finding.message
     assert finding.where == "secrets.db"
@@ -126,9 +126,9 @@ def test_leases_that_a_pipeline_makes_must_outlast_a_roll_and_an_outage() -> Non
     secret = wanted("ledger", "api")
     secret = replace(secret, content=replace(secret.content, lease=lease))
     desired = desired_of(secrets=[secret], rollout=ROLLOUT)
-    (finding,) = check_role(ROLE, RoleDocument(2100.0, 86400.0), desired)
+    (finding,) = check_role_ttls(ROLE, RoleDocument(2100.0, 86400.0), desired)
     assert (finding.level, finding.where) == (Level.ERROR, "secrets.ledger.kv.lease")
-    (finding,) = check_role(ROLE, RoleDocument(3600.0, 3600.0), desired)
+    (finding,) = check_role_ttls(ROLE, RoleDocument(3600.0, 3600.0), desired)
     assert finding.level == Level.OK
     assert "the pipeline must write a new version before that" in finding.message
 

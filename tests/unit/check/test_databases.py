@@ -3,7 +3,7 @@
 import socket
 from dataclasses import replace
 
-from bridge.check.logins_and_probes import check_databases
+from bridge.check.logins_and_probes import check_precheck_databases_are_reachable
 from bridge.errors import Exit
 from bridge.model.configuration.probe import Engine, Precheck
 from tests.support.builders import desired_of, leased
@@ -15,6 +15,10 @@ def test_a_database_that_takes_no_connection_is_an_error():
         host, port = server.getsockname()
         precheck = Precheck(engine=Engine.POSTGRESQL, host=host, port=port)
         desired = desired_of(secrets=[replace(leased(), precheck=precheck)])
-        assert [(f.code, f.unreachable) for f in check_databases(desired)] == [(Exit.HELD, host)]
+        assert [
+            (f.code, f.unreachable) for f in check_precheck_databases_are_reachable(desired)
+        ] == [(Exit.HELD, host)]
         server.listen()
-        assert [finding.code for finding in check_databases(desired)] == [Exit.DONE]
+        assert [finding.code for finding in check_precheck_databases_are_reachable(desired)] == [
+            Exit.DONE
+        ]

@@ -6,7 +6,7 @@ from typing import cast
 
 import pytest
 
-from bridge.check.folder_lists import check_folders, check_period
+from bridge.check.folder_lists import check_folder_polling, check_poll_period
 from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.folder import UnbatchedReason
@@ -33,7 +33,7 @@ RULES = [
 def findings(vault: FakeVault) -> list[Finding]:
     units = ReadUnits(DESIRED.sources)
     view = read_vault_view(cast("Vault", vault), units, 0.0)
-    return list(check_folders(units, view))
+    return list(check_folder_polling(units, view))
 
 
 @pytest.fixture
@@ -91,7 +91,7 @@ def test_the_poll_period_depends_on_the_number_of_requests(
 ) -> None:
     vault = VaultSettings(address="https://vault", auth=TokenFile("t"), max_rps=10)
     settings = Settings(vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval)
-    (finding,) = check_period(9, requests, settings)
+    (finding,) = check_poll_period(9, requests, settings)
     assert (finding.level, words in finding.message) == (level, True), finding.message
 
 

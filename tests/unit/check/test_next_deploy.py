@@ -12,7 +12,7 @@ from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.report.status.aliases import alias_lines, services_restarted_by_next_deploy
+from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
 from bridge.setup.advice import rollout_safety_advice
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
@@ -37,7 +37,7 @@ def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
         service_of("by_hand", "db_v2"),
     )
     assert services_restarted_by_next_deploy("db", swarm, "default") == ["api", "migrate"]
-    (line,) = alias_lines("db", swarm, "default")
+    (line,) = alias_summaries("db", swarm, "default")
     assert "restarts api, migrate" in str(line)
 
 
@@ -45,7 +45,7 @@ def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
 def test_an_alias_with_the_prefix_of_a_stack_is_no_sign_of_a_file(has):
     swarm = _swarm("shop_pw", service_of("api", has, stack="shop"))
     texts = [finding.message for finding in check_aliases(_desired("shop_pw", "api"), swarm)]
-    texts += map(str, alias_lines("db", swarm, "default"))
+    texts += map(str, alias_summaries("db", swarm, "default"))
     assert texts
     assert [text for text in texts if "`file:`" in text] == []
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from bridge.check.outputs import check_receivers
+from bridge.check.outputs import check_notification_urls
 from bridge.cli import cli
 from bridge.errors import Exit
 from bridge.model.configuration.notification import Receiver
@@ -82,7 +82,9 @@ def test_check_validates_file_and_url_and_sends_nothing(tmp_path: Path, inbox: W
         file = tmp_path / f"url-{number}"
         file.write_text(url)
         receivers.append(Receiver(url_file=str(file)))
-    findings = list(check_receivers([*receivers, Receiver(url_file=str(tmp_path / "none"))]))
+    findings = list(
+        check_notification_urls([*receivers, Receiver(url_file=str(tmp_path / "none"))])
+    )
     assert [finding.level for finding in findings] == [
         Level.WARNING,
         Level.OK,

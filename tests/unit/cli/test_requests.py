@@ -63,7 +63,7 @@ class _Operator:
 
         return request
 
-    def expect_latest_writes(self, _name: str) -> list[str]:
+    def add_latest_vault_writes_to_wait_for(self, _name: str) -> list[str]:
         return []
 
     def follow(

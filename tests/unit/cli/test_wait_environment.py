@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 import pytest
 
-from bridge.cli.wait.environment import connect, find_token
+from bridge.cli.wait.environment import find_token, open_vault_with_user_token
 from bridge.errors import LoginRefused
 from tests.support.answers import Reply, answers
 
@@ -27,7 +27,7 @@ def sent(tmp_path):
         def send(variables: str) -> str:
             pairs = (assignment.split("=") for assignment in variables.split())
             environ = {name: placeholders.get(text, text) for name, text in pairs}
-            with connect({"HOME": str(tmp_path), **environ}) as vault:
+            with open_vault_with_user_token({"HOME": str(tmp_path), **environ}) as vault:
                 vault.session.token()
             assert len(a.requests + b.requests) == 1
             headers = (a.requests + b.requests)[0].headers
@@ -90,7 +90,7 @@ def test_damaged_token_is_not_replaced_by_an_agents(sent, tmp_path):
 @pytest.mark.parametrize("user", ["ops", ""])
 def test_a_missing_address_or_token_is_blamed_on_sudo(tmp_path, user):
     environ = {"HOME": str(tmp_path), "SUDO_USER": user}
-    with pytest.raises(click.UsageError) as no_address, connect(environ):
+    with pytest.raises(click.UsageError) as no_address, open_vault_with_user_token(environ):
         pass
     with pytest.raises(LoginRefused) as no_token:
         find_token(environ)

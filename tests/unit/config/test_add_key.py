@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.config.add_key import with_key
+from bridge.config.add_key import yaml_text_with_key_added
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,9 @@ from bridge.config.add_key import with_key
 )
 def test_only_the_key_is_added(marked):
     before = marked.partition("«")[0] + marked.partition("»")[2]
-    assert with_key(before, ("s", "a"), "k", "v") == marked.replace("«", "").replace("»", "")
+    assert yaml_text_with_key_added(before, ("s", "a"), "k", "v") == marked.replace(
+        "«", ""
+    ).replace("»", "")
 
 
 @pytest.mark.parametrize(
@@ -30,4 +32,4 @@ def test_only_the_key_is_added(marked):
     ],
 )
 def test_an_edit_with_another_effect_is_refused(text):
-    assert with_key(text, ("s", "a"), "k", "v") is None
+    assert yaml_text_with_key_added(text, ("s", "a"), "k", "v") is None

@@ -7,7 +7,10 @@ import yaml
 
 from bridge.config import load
 from bridge.errors import ConfigError
-from bridge.setup.render import keys_in_configuration, keys_in_files
+from bridge.setup.render import (
+    secret_names_by_key_from_configuration,
+    secret_names_by_key_from_stack_files,
+)
 from tests.support.builders import world_of
 from tests.unit.setup.stacks import stack_of
 
@@ -98,5 +101,8 @@ def test_former_names_and_stack_keys_lead_render_to_each_file(tmp_path):
     stack = stack_of(tls_cert="site.crt", tls_key="unknown")
     stack.name = "shop"
     swarm = world_of({}).swarm
-    assert keys_in_files(stack, desired, swarm) == {"tls_cert": "db_cert", "tls_key": "db_key"}
-    assert keys_in_configuration("shop", desired, swarm)["tls_key"] == "db_key"
+    assert secret_names_by_key_from_stack_files(stack, desired, swarm) == {
+        "tls_cert": "db_cert",
+        "tls_key": "db_key",
+    }
+    assert secret_names_by_key_from_configuration("shop", desired, swarm)["tls_key"] == "db_key"

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
-from bridge.config import SwarmOnlyConfig, json_schema, load, load_swarm
+from bridge.config import SwarmOnlyConfig, json_schema, load, load_instance_and_docker_settings
 from bridge.config.rules import cross_key_errors
 from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError
@@ -596,7 +596,7 @@ def test_instance_and_docker_load_despite_errors_elsewhere(read: Read) -> None:
     def part(text: str) -> SwarmOnlyConfig:
         with pytest.raises(ConfigError) as raised:
             read(text)
-        return load_swarm(str(read.file), {}, raised.value)
+        return load_instance_and_docker_settings(str(read.file), {}, raised.value)
 
     for text in ("rollout: {max_inflight: 1}\n" + BASE, "vault: {adress: x}\n", "secrets: [1]\n"):
         swarm_part = part(swarm + text)

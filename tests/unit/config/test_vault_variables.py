@@ -7,7 +7,7 @@ import yaml
 from click.testing import CliRunner
 
 from bridge.cli import cli
-from bridge.cli.wait.environment import connect
+from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import load
 from bridge.config.load import vault_from_environment
 from bridge.config.without_vault import load_without_vault
@@ -75,7 +75,7 @@ def test_a_variable_is_followed(config, init, prefix, variables, key, value):
 @pytest.mark.parametrize("prefix", ["VAULT", "BAO"])
 def test_the_other_variables_are_named(config, init, capsys, prefix):
     environ = _with_prefix(prefix, dict.fromkeys([*IGNORED, "TOKEN"], "canary"))
-    with connect(environ):
+    with open_vault_with_user_token(environ):
         of_wait = capsys.readouterr().err
     of_policy = CliRunner().invoke(cli, ["-c", config(), "policy"], env=environ).stderr
     for output in (of_wait, of_policy, init(environ)[1].stderr):
@@ -134,5 +134,7 @@ def test_a_stack_takes_no_folder_of_cas(init):
     [({}, True), ({"NO_PROXY": "a, .invalid"}, False), ({"VAULT_PROXY_ADDR": PROXY}, False)],
 )
 def test_the_systems_proxy_is_named_where_vault_would_use_it(capsys, more, is_named):
-    with connect({"VAULT_ADDR": ADDRESS, "VAULT_TOKEN": "t", "HTTPS_PROXY": PROXY, **more}):
+    with open_vault_with_user_token(
+        {"VAULT_ADDR": ADDRESS, "VAULT_TOKEN": "t", "HTTPS_PROXY": PROXY, **more}
+    ):
         assert ("$HTTPS_PROXY " in capsys.readouterr().err) == is_named

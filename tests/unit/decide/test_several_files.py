@@ -19,7 +19,7 @@ from bridge.model.configuration.desired import (
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Reference
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import hand_made_identity
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
@@ -118,7 +118,9 @@ def test_former_names_are_replaced_also_after_a_deploy(entries, adopted):
     references = []
     for _file, name in former:
         labels = (
-            labels_of("default", name, hand_made_identity(secret.source, 1.0)) if adopted else {}
+            identity_labels("default", name, hand_made_identity(secret.source, 1.0))
+            if adopted
+            else {}
         )
         secret_id = shop.swarm.create_secret(name, Concealed(b"old"), labels)
         references.append(Reference(secret_id=secret_id, secret_name=name, file_name=name).write())

@@ -177,7 +177,7 @@ class _Managers:
         view = SwarmView(as_of=0, secrets=(), services=(), tasks=())
         auditor.observe(World(VaultView(as_of=0, paths={}), replace(view, audit=self.head)))
         author = {"instance": "default", "bridge": host}
-        append = auditor._record  # noqa: SLF001 - the actions behind the records do not matter
+        append = auditor._append_to_hash_chain  # noqa: SLF001 - the actions behind the records do not matter
         for body in _rotation(self.day, self.day):
             append(body | author)
         auditor.finish_cycle()

@@ -10,7 +10,7 @@ import pytest
 
 from bridge.evidence.records import (
     RecordAuthor,
-    is_recorded,
+    is_outcome_recorded_as_evidence,
     new_request_records,
     records_of_outcome,
 )
@@ -219,11 +219,11 @@ def test_no_record_has_a_lease_s_id_or_an_accessor(step: CredentialStep) -> None
 
 def test_internal_state_changes_are_not_recorded() -> None:
     note = NoteState("db", {}, {}, Reason.NEW_VERSION, "it is new")
-    assert not is_recorded(Outcome(note, Result.DONE))
-    assert is_recorded(Outcome(note, Result.FAILED))
+    assert not is_outcome_recorded_as_evidence(Outcome(note, Result.DONE))
+    assert is_outcome_recorded_as_evidence(Outcome(note, Result.FAILED))
     request = NoteState("db", {}, {}, Reason.WISHED, "retry is carried out")
-    assert is_recorded(Outcome(request, Result.DONE))
-    assert not is_recorded(Outcome(request, Result.MOVED))
+    assert is_outcome_recorded_as_evidence(Outcome(request, Result.DONE))
+    assert not is_outcome_recorded_as_evidence(Outcome(request, Result.MOVED))
 
 
 def test_good_record_lists_the_tasks_of_every_service() -> None:

@@ -9,8 +9,13 @@ import pytest
 
 from bridge.guard import shown
 from bridge.guard.refusals import GuardRefusal, OutdatedObject
-from bridge.guard.requests import labels_in
-from bridge.guard.rules import GuardRules, check_saved_labels, inherited_labels, new_saved_labels
+from bridge.guard.requests import validated_bridge_labels_in
+from bridge.guard.rules import (
+    GuardRules,
+    changed_saved_alias_labels,
+    check_saved_alias_labels,
+    labels_inherited_from_former_alias,
+)
 from bridge.model.stored.alias import alias_labels, write_foreign_labels
 from bridge.model.stored.copies import LabelCopy, removed_versions, write_label_copy
 from bridge.model.stored.docker_secret import DockerSecret
@@ -64,17 +69,17 @@ def test_a_lease_in_another_instances_copy_is_hidden_and_still_recognised():
 
 
 def test_only_what_the_alias_has_can_be_saved():
-    check_saved_labels(new_saved_labels({}, KEEPER.labels), [ALIAS])
-    assert not new_saved_labels(KEEPER.labels, KEEPER.labels)
+    check_saved_alias_labels(changed_saved_alias_labels({}, KEEPER.labels), [ALIAS])
+    assert not changed_saved_alias_labels(KEEPER.labels, KEEPER.labels)
     for saved, siblings in (
         ({"db": write_foreign_labels(EVERYBODY)}, [ALIAS]),
         ({"another": write_foreign_labels(TEAMS)}, [ALIAS]),
         ({"db": write_foreign_labels(TEAMS)}, [replace(ALIAS, labels=TEAMS)]),
     ):
         with pytest.raises(OutdatedObject):
-            check_saved_labels(saved, siblings)
+            check_saved_alias_labels(saved, siblings)
     with pytest.raises(GuardRefusal):
-        GuardRules(desired_of("api"), 10).check_creation(KEEPER, [])
+        GuardRules(desired_of("api"), 10).check_secret_creation(KEEPER, [])
 
 
 @pytest.mark.parametrize(
@@ -82,6 +87,8 @@ def test_only_what_the_alias_has_can_be_saved():
     [("db", OWN | EVERYBODY), ("db", OWN | TEAMS | EVERYBODY), ("key", OWN | TEAMS), ("db", TEAMS)],
 )
 def test_only_an_alias_of_the_same_name_inherits_exactly_what_was_saved(name, labels):
-    assert inherited_labels("db", ALIAS.labels, [KEEPER]) == TEAMS
+    assert labels_inherited_from_former_alias("db", ALIAS.labels, [KEEPER]) == TEAMS
     with pytest.raises(GuardRefusal):
-        labels_in({"Labels": labels}, others=inherited_labels(name, labels, [KEEPER]))
+        validated_bridge_labels_in(
+            {"Labels": labels}, others=labels_inherited_from_former_alias(name, labels, [KEEPER])
+        )

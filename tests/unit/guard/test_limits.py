@@ -22,7 +22,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import Pause
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.names import MAX_NAME, candidate_docker_names
 from tests.support.builders import (
     actions_of,
@@ -56,7 +56,7 @@ def test_label_that_wakes_an_update_which_hangs_on_all_other_nodes() -> None:
     (wake,) = actions_of(plan, WakeUpdater)
     assert all(task.node in wake.token for task in lost)
     service = {"ID": "id-api", "Spec": {"Name": "api"}}
-    GuardRules(desired, 1000).check_update(service, [], wake.token, {})
+    GuardRules(desired, 1000).check_service_update(service, [], wake.token, {})
 
 
 def full_state() -> dict[str, object]:
@@ -81,7 +81,7 @@ def full_heartbeat() -> dict[str, object]:
 
 def largest_secret() -> dict[str, object]:
     data = base64.b64encode(bytes(payload.MAX_BYTES)).decode()
-    return {"Data": data, "Labels": labels_of("default", "db", identity(1))}
+    return {"Data": data, "Labels": identity_labels("default", "db", identity(1))}
 
 
 def version_full_of_records() -> dict[str, object]:
@@ -105,5 +105,5 @@ def test_every_name_of_a_version_of_the_longest_secret(version: int, remade: int
     docker_names = candidate_docker_names(name, identity(version), remade)
     assert docker_names
     for docker_name in docker_names:
-        labels = labels_of(desired.instance, name, identity(version))
-        rules.check_creation(DockerSecret("", docker_name, 0, labels), ())
+        labels = identity_labels(desired.instance, name, identity(version))
+        rules.check_secret_creation(DockerSecret("", docker_name, 0, labels), ())

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.guard.write_log import WriteLog
-from bridge.guard.writes import AllowedWrite, Verb, as_lease_write
+from bridge.guard.writes import AllowedWrite, WriteVerb, annotate_leader_lease_write
 from bridge.model.cycle.leadership import HOLDER_LABEL, VAULT_ERRORS_LABEL, LeaderLeaseHolder
 from bridge.model.text.times import timestamp
 from bridge.runtime import logs
@@ -26,9 +26,9 @@ def labels(**changes):
 
 def write_of(after):
     write = AllowedWrite(
-        write=Verb.UPDATE, object="config vault-bridge.default.leader", labels=HOLDER_LABEL
+        write=WriteVerb.UPDATE, object="config vault-bridge.default.leader", labels=HOLDER_LABEL
     )
-    return as_lease_write(write, labels(), after)
+    return annotate_leader_lease_write(write, labels(), after)
 
 
 @pytest.fixture

@@ -68,5 +68,5 @@ def test_stop_is_not_treated_as_lost_leadership() -> None:
 
 @pytest.mark.parametrize("answer", [True, False])
 def test_the_fence_is_the_answer_of_a_write(answer: bool) -> None:
-    assert _lead(answer).fence() == answer
-    assert not _lead(SwarmUnreachable("no answer")).fence()
+    assert _lead(answer).renew_before_irreversible_write() == answer
+    assert not _lead(SwarmUnreachable("no answer")).renew_before_irreversible_write()

@@ -11,7 +11,7 @@ import pytest
 
 from bridge.errors import AnswerLost, OutOfSequence, SwarmRefused, SwarmUnreachable
 from bridge.leader.lease import LeaderLease, Leadership, read_lease_holder
-from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, lease_config_name
+from bridge.model.cycle.leadership import HOLDER_LABEL, LeaderLeaseHolder, leader_lease_config_name
 from bridge.runtime.processes import has_exited, this_container, unique_id_of_this_process
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import Clock, FakeSwarm
@@ -214,7 +214,7 @@ def test_lease_of_an_exited_local_process_is_free(rivals: Rivals) -> None:
     lease = rivals.lease()
     assert lease.take_or_renew_if_due()
     successor = rivals.lease()
-    config = rivals.fake.config(lease_config_name("default"))
+    config = rivals.fake.config(leader_lease_config_name("default"))
     assert config
     holder = LeaderLeaseHolder.read(config["Spec"]["Labels"])
     assert holder
@@ -265,7 +265,7 @@ def test_lease_from_before_a_container_restart_is_free(
 
 
 def _held_by_another(rivals: Rivals, *, container: str, process: str = "") -> None:
-    name = lease_config_name("default")
+    name = leader_lease_config_name("default")
     holder = LeaderLeaseHolder(
         id="other",
         host="host",
@@ -287,7 +287,7 @@ def test_holder_written_by_a_former_release_is_respected(rivals: Rivals) -> None
     text = (
         '{"id": "x", "host": "h", "process": "", "configuration": "", "at": "2026-11-01T00:00:00Z"}'
     )
-    rivals.fake.create_config(lease_config_name("default"), b"", {HOLDER_LABEL: text})
+    rivals.fake.create_config(leader_lease_config_name("default"), b"", {HOLDER_LABEL: text})
     assert not rivals.lease().take_or_renew_if_due()
 
 

@@ -29,7 +29,7 @@ from bridge.model.versions.labels import (
     INSTANCE,
     LAYOUT,
     NewerLayout,
-    labels_of,
+    identity_labels,
     require_known_layout,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
@@ -96,7 +96,7 @@ def _scene(on: int = 4) -> tuple[FakeSwarm, Desired]:
     fake = FakeSwarm(Clock())
     secret_ids = {}
     for number in (4, 1, 2, 3):
-        labels = {**labels_of("default", "db", identity(number)), GOOD: created(1)}
+        labels = {**identity_labels("default", "db", identity(number)), GOOD: created(1)}
         secret_ids[number] = fake.create_secret(f"db_v{number}", Concealed(b"x"), labels)
     file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
     fake.deploy(
@@ -274,7 +274,7 @@ def _can_be_ordered(document: object) -> None:
 def test_damaged_lease_answer_does_not_raise() -> None:
     """The lease is reported as unknown instead."""
     role = DatabaseRole("", "database", "app")
-    labels = labels_of("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
+    labels = identity_labels("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
     labels |= lease_labels(f"{role.lease_prefix}x", "accessor", "app")
     version = SecretVersion.read(DockerSecret("id-db_v1", "db_v1", 1e9, labels))
     assert version

@@ -13,7 +13,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import lease_labels
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Document, Life, Unreadable
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.observe.swarm.read import observe_whole_swarm, read_swarm_view
 from bridge.observe.vault.cache import MAX_TIMEOUTS_IN_A_ROW
@@ -90,7 +90,7 @@ def test_read_gives_up_after_several_hanging_paths() -> None:
 def test_custody_token_of_another_configuration_is_still_looked_up() -> None:
     """Its lease is then known to be alive, and is kept."""
     role = DatabaseRole("", "database", "app")
-    labels = labels_of("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
+    labels = identity_labels("default", "db", Identity(role, ROLE_PATH_CREATED, 1, created(1)))
     labels |= lease_labels(f"{role.lease_prefix}x", "accessor", "app")
     version = SecretVersion.read(DockerSecret("id-db_v1", "db_v1", NOW, labels))
     raw = {"ttl": 60, "issue_time": created(1), "expire_time": created(2)}

@@ -168,7 +168,7 @@ def test_a_trigger_is_answered_only_once_its_paths_were_read_after_it():
     assert polled.watcher.view().triggered == ""
     polled.run(1)
     assert polled.watcher.view().triggered == created(5)
-    assert polled.watcher.take_triggered() == set(polled.paths[:2])
+    assert polled.watcher.take_sources_read_for_trigger() == set(polled.paths[:2])
 
 
 def test_the_path_of_rotate_on_stands_for_its_role():

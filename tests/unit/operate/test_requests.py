@@ -16,7 +16,7 @@ from bridge.model.cycle.leadership import (
     HOLDER_LABEL,
     VAULT_ERRORS_LABEL,
     LeaderLeaseHolder,
-    lease_config_name,
+    leader_lease_config_name,
     write_vault_errors,
 )
 from bridge.model.cycle.plan import Plan
@@ -69,7 +69,7 @@ class _Scene:
                 HOLDER_LABEL: holder.write(),
                 VAULT_ERRORS_LABEL: write_vault_errors(unreadable),
             }
-            fake.create_config(lease_config_name("default"), b"", leads)
+            fake.create_config(leader_lease_config_name("default"), b"", leads)
         for version, more in enumerate(labels, 1):
             secret = secret_of(version, labels=more)
             fake.create_secret(secret.name, Concealed(b"x"), secret.labels)

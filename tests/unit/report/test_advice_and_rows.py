@@ -22,7 +22,7 @@ from bridge.report.vault_status.documents import (
     SecretRow,
     Version,
     pack_as_string,
-    parse,
+    parse_status_document,
 )
 from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
@@ -168,7 +168,7 @@ def test_no_page_exceeds_the_smallest_storage_entry(message):
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "[" * 100_000, '{"pages": 1}'], ids=len)
 def test_a_damaged_page_is_not_understood(text):
-    assert parse(RowPage, {"packed": text}) is None
+    assert parse_status_document(RowPage, {"packed": text}) is None
 
 
 def test_the_text_of_a_row_stays_text():

@@ -10,7 +10,7 @@ import pytest
 from bridge.cli.wait.follow import closing_lines
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
@@ -182,7 +182,9 @@ def test_a_service_is_named_even_if_the_error_quotes_its_name():
 def test_an_unchecked_credential_gets_a_step_only_if_there_is_no_other(state):
     (condition,) = plan_of(LEASED, leased_world([generation_secret(1)], [API])).conditions
     reason = Reason.UP_TO_DATE if state == State.SYNCED else Reason.PAUSED
-    condition = replace(condition, state=state, reason=reason, unchecked=UncheckedCause.NO_PASSWORD)
+    condition = replace(
+        condition, state=state, reason=reason, unchecked=WhyCredentialIsUnchecked.NO_PASSWORD
+    )
     message, *steps = unchecked_credential_lines([condition])
     assert "unchecked" in message
     assert bool(steps) == (state == State.SYNCED)

@@ -9,7 +9,7 @@ import pytest
 from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reporting.outage import KeptCredential, Outage
+from bridge.model.reporting.outage import CredentialDuringOutage, Outage
 from bridge.model.reporting.vitals import STUCK_AFTER_SECONDS, health_status
 from bridge.model.text.times import timestamp
 from bridge.report.notifications.problems import cycle_facts
@@ -21,7 +21,7 @@ UNINFORMED = Outage(since=NOW, informed=False)
 
 
 def outage_until(seconds, **fields):
-    credential = KeptCredential(secret="db", version=1, deadline=NOW + seconds, **fields)
+    credential = CredentialDuringOutage(secret="db", version=1, deadline=NOW + seconds, **fields)
     return Outage(since=NOW, credentials=(credential,))
 
 

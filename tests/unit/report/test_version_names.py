@@ -6,15 +6,19 @@ from dataclasses import asdict, replace
 
 import pytest
 
-from bridge.cli.wait.follow import closing_lines, freed_json
+from bridge.cli.wait.follow import closing_lines, revocable_values_json
 from bridge.model.configuration.desired import Retain
 from bridge.model.content.payload import Concealed
-from bridge.model.stored.replaced import ReplacedVersion, read_replaced, write_replaced
+from bridge.model.stored.replaced import (
+    ReplacedVersion,
+    read_replaced_versions,
+    write_replaced_versions,
+)
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.versions.labels import REPLACES, SAME_BYTES
-from bridge.model.versions.version_name import name_version
+from bridge.model.versions.version_name import display_name_of_version
 from bridge.operate.requests import Operator
-from bridge.report.vault_status.documents import SecretStatus, parse
+from bridge.report.vault_status.documents import SecretStatus, parse_status_document
 from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict
 from tests.support.builders import PATH, document, secret_of, service_of, world_of
@@ -39,12 +43,12 @@ FORGOTTEN = "the hand-made db_v7"
     ],
 )
 def test_only_a_plain_name_is_shortened_to_its_number(number, docker_name, traits, text):
-    assert str(name_version("db", number, docker_name, **traits)) == text
+    assert str(display_name_of_version("db", number, docker_name, **traits)) == text
 
 
 @pytest.mark.parametrize("label", ["{", "7", "[7]", '[["id"]]', '[["id", "db", "x"]]'])
 def test_a_damaged_label_names_nothing(label):
-    assert read_replaced(label) == ()
+    assert read_replaced_versions(label) == ()
 
 
 def moved_in(*, has_alias=True, **forgotten):
@@ -141,7 +145,7 @@ def test_the_document_of_an_earlier_release_still_gives_the_number():
     stored = asdict(rotated(ADOPTED))
     for key in ("freed", "vault_name", "running_name"):
         del stored[key]
-    assert ": v1 may be revoked." in last_line(parse(SecretStatus, stored))
+    assert ": v1 may be revoked." in last_line(parse_status_document(SecretStatus, stored))
 
 
 def test_a_number_that_vault_has_reused_is_not_offered():
@@ -151,7 +155,7 @@ def test_a_number_that_vault_has_reused_is_not_offered():
 
 
 def test_a_recorded_version_with_the_value_in_use_is_not_named():
-    recorded = write_replaced(
+    recorded = write_replaced_versions(
         [ReplacedVersion("id-db_v2", "db_v2", 2), ReplacedVersion(ADOPTED.id, "db_v8", 1)]
     )
     labels = {REPLACES: recorded, SAME_BYTES: ADOPTED.id}
@@ -162,8 +166,10 @@ def test_a_recorded_version_with_the_value_in_use_is_not_named():
 def test_nothing_is_freed_while_another_swarm_is_behind():
     status = rotated(ADOPTED)
     verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen)}
-    assert freed_json(verdicts)
-    assert freed_json(verdicts | {("y", "db"): WaitVerdict(WaitResult.ROLLING, "")}) == []
+    assert revocable_values_json(verdicts)
+    assert (
+        revocable_values_json(verdicts | {("y", "db"): WaitVerdict(WaitResult.ROLLING, "")}) == []
+    )
 
 
 def test_the_audit_report_names_the_adopted_version_that_a_service_is_back_on():

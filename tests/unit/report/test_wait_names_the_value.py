@@ -6,7 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.cli.wait.follow import closing_lines, freed_values, poll_until_final, wait_exit_code
+from bridge.cli.wait.follow import (
+    closing_lines,
+    last_revocable_value_texts,
+    poll_until_final,
+    wait_exit_code,
+)
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.requests import RotationRequest
@@ -40,7 +45,7 @@ def waited(world, number, age=5.0):
     verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
     assert wait_exit_code(verdicts) == 0
     goal = WaitGoal(str(PATH), version, version, True, age=age)
-    return freed_values(verdicts), list(closing_lines(goal, verdicts))
+    return last_revocable_value_texts(verdicts), list(closing_lines(goal, verdicts))
 
 
 def only(*secrets, current):

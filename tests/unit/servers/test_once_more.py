@@ -11,7 +11,7 @@ from bridge.model.cycle.memory import Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -37,7 +37,7 @@ def applied(swarm: FakeSwarm, clock: Clock, action: Action) -> Result:
 
 def mirrored(swarm: FakeSwarm, version: int, labels: dict[str, str]) -> str:
     """Create the Docker secret of a version and return its id."""
-    own_labels = labels_of("default", "db", identity(version))
+    own_labels = identity_labels("default", "db", identity(version))
     return swarm.create_secret(f"db_v{version}", Concealed(b"x"), {**own_labels, **labels})
 
 

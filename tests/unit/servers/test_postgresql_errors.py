@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.servers.postgresql_errors import refuses_credential
+from bridge.servers.postgresql_errors import means_credential_is_refused
 
 CACHED = "server login has been failing, cached error: {} (server_login_retry)"
 
@@ -25,4 +25,4 @@ CACHED = "server login has been failing, cached error: {} (server_login_retry)"
     ],
 )
 def test_only_a_refusal_of_this_user_blames_the_credential(code, message, refuses):
-    assert refuses_credential({"C": code, "M": message}, "v-api") == refuses
+    assert means_credential_is_refused({"C": code, "M": message}, "v-api") == refuses

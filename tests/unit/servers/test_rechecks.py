@@ -9,7 +9,7 @@ import pytest
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import RETIRING
 from bridge.servers import rechecks
@@ -95,15 +95,19 @@ def test_a_login_is_unchecked_while_tries_prove_nothing(scene: Scene) -> None:
     assert scene.rechecks.unchecked([scene.version]) == {}
     scene.answers = [UNREACHABLE, "", "denied"]
     scene.refusals_after(60)
-    assert scene.rechecks.unchecked([scene.version]) == {"db": UncheckedCause.INCONCLUSIVE}
+    assert scene.rechecks.unchecked([scene.version]) == {
+        "db": WhyCredentialIsUnchecked.INCONCLUSIVE
+    }
     scene.refusals_after(60)
     assert scene.rechecks.unchecked([scene.version]) == {}
     scene.refusals_after(60, replace(PRECHECK, host="typo"))
-    assert scene.rechecks.unchecked([scene.version]) == {"db": UncheckedCause.INCONCLUSIVE}
+    assert scene.rechecks.unchecked([scene.version]) == {
+        "db": WhyCredentialIsUnchecked.INCONCLUSIVE
+    }
 
 
 def test_another_process_has_no_password(scene: Scene) -> None:
     restarted = rechecks.PeriodicLoginChecks()
-    assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_BRIDGE}
+    assert restarted.unchecked([scene.version]) == {"db": WhyCredentialIsUnchecked.NO_BRIDGE}
     restarted.keeps_running = True
-    assert restarted.unchecked([scene.version]) == {"db": UncheckedCause.NO_PASSWORD}
+    assert restarted.unchecked([scene.version]) == {"db": WhyCredentialIsUnchecked.NO_PASSWORD}

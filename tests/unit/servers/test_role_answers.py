@@ -12,7 +12,7 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reporting.findings import Level
 from bridge.model.versions.documents import NEVER_ROTATED
 from bridge.servers.vault.static import StaticRoleClient
-from bridge.sources.database.kind import check_revocation
+from bridge.sources.database.kind import check_revocation_statements
 from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, desired_of, leased
@@ -52,7 +52,9 @@ POSTGRESQL = """create user "{{name}}" with encrypted password '{{password}}';""
     ],
 )
 def test_the_remedy_for_open_connections_fits_the_database(creation, words):
-    (finding,) = check_revocation(ROLE, {"creation_statements": [creation]}, "secrets.db")
+    (finding,) = check_revocation_statements(
+        ROLE, {"creation_statements": [creation]}, "secrets.db"
+    )
     assert words in finding.message
 
 
@@ -65,7 +67,9 @@ def test_the_remedy_for_open_connections_fits_the_database(creation, words):
     ],
 )
 def test_redis_closes_connections_by_itself(creation, known):
-    findings = list(check_revocation(ROLE, {"creation_statements": creation}, "secrets.db"))
+    findings = list(
+        check_revocation_statements(ROLE, {"creation_statements": creation}, "secrets.db")
+    )
     assert [finding.level for finding in findings] == ([] if known else [Level.NOTE])
 
 
@@ -82,5 +86,7 @@ def test_redis_closes_connections_by_itself(creation, known):
 def test_a_revocation_in_mysql_must_drop_the_user_and_close_its_connections(revocation, warnings):
     creation = "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}'"
     role = {"creation_statements": [creation], "revocation_statements": [revocation]}
-    for finding, phrase in zip(check_revocation(ROLE, role, "secrets.db"), warnings, strict=True):
+    for finding, phrase in zip(
+        check_revocation_statements(ROLE, role, "secrets.db"), warnings, strict=True
+    ):
         assert phrase in finding.message

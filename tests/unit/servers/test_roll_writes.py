@@ -14,7 +14,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.memory import Memory, Result
 from bridge.model.cycle.world import World
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.labels import ROLL, labels_of
+from bridge.model.versions.labels import ROLL, identity_labels
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
@@ -55,7 +55,7 @@ class _Scene:
         return getattr(self.fake, call)
 
     def _create_version(self, number: int) -> str:
-        labels = labels_of("default", "db", identity(number))
+        labels = identity_labels("default", "db", identity(number))
         return self.fake.create_secret(f"db_v{number}", Concealed(b"x"), labels)
 
     @property

@@ -21,7 +21,12 @@ from bridge.setup.first_config import (
     config_text,
     yaml_scalar,
 )
-from bridge.setup.stack import docker_secrets, documented_stack_text, secret_commands, stack_text
+from bridge.setup.stack import (
+    commands_to_create_login_secrets,
+    documented_stack_text,
+    login_secret_names_by_purpose,
+    stack_text,
+)
 from bridge.sidecar.guarding import stack_with_guard
 from bridge.sidecar.publishing import PORT, stack_with_status_service
 from bridge.sources.database.source import DatabaseRole
@@ -167,10 +172,12 @@ def test_the_stack_has_the_secrets_that_the_configuration_reads(tmp_path: Path) 
         answers = replace(BASE, method=method)
         targets = _targets(stack_text(answers, "blue_"))
         assert len(targets) == files + 1
-        assert sorted(targets.values()) == sorted(docker_secrets(answers, "blue_").values())
+        assert sorted(targets.values()) == sorted(
+            login_secret_names_by_purpose(answers, "blue_").values()
+        )
         text = config_text(answers)
         assert all(f"/run/secrets/{target}" in text for target in targets)
-        commands = "\n".join(secret_commands(answers, "blue_"))
+        commands = "\n".join(commands_to_create_login_secrets(answers, "blue_"))
         assert all(f"docker secret create {name} " in commands for name in targets.values())
 
 
@@ -180,7 +187,7 @@ def test_the_login_is_read_from_the_role_of_the_instance() -> None:
         (replace(BASE, instance="blue"), "swarm-bridge-blue"),
         (replace(BASE, instance="blue", policy="shop"), "shop"),
     ):
-        role_id, secret_id, _ = secret_commands(answers)
+        role_id, secret_id, _ = commands_to_create_login_secrets(answers)
         assert f"auth/approle/role/{name}/role-id " in role_id
         assert f"auth/approle/role/{name}/secret-id " in secret_id
 

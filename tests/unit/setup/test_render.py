@@ -9,15 +9,15 @@ import pytest
 from bridge.model.stored.alias import alias_labels
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import DELETION, RETIRED, UNUSED
-from bridge.setup.alias_keys import alias_keys
+from bridge.setup.alias_keys import stack_keys_naming_aliases
 from bridge.setup.from_labels import NothingMirrored, chosen_instances, desired_from_labels
 from bridge.setup.render import (
     AmbiguousKey,
-    assumed_keys,
     current_names,
-    keys_in_configuration,
-    keys_in_files,
     merge_names,
+    secret_names_by_key_from_configuration,
+    secret_names_by_key_from_stack_files,
+    secrets_with_unknown_stack_key,
     version_variables,
 )
 from bridge.setup.stack_file import Stack
@@ -55,25 +55,32 @@ def test_name_that_no_variable_can_express_becomes_a_comment() -> None:
 def test_the_docker_secret_decides_what_a_key_stands_for(name, secret):
     desired = desired_of(secrets=[replace(wanted("db"), adopt_names=("old.7",))])
     swarm = world_of({}, [secret_of(1, docker_name="db-2024")]).swarm
-    assert keys_in_files(stack_of(db=name), desired, swarm) == {"db": secret}
+    assert secret_names_by_key_from_stack_files(stack_of(db=name), desired, swarm) == {"db": secret}
 
 
 def test_two_docker_secrets_of_one_service_do_not_become_one():
     desired = desired_of(secrets=[wanted("db")])
     with pytest.raises(AmbiguousKey, match="old and new"):
-        keys_in_files(stack_of(old="db_v1", new="db_v2"), desired, world_of({}).swarm)
+        secret_names_by_key_from_stack_files(
+            stack_of(old="db_v1", new="db_v2"), desired, world_of({}).swarm
+        )
 
 
 def test_the_keys_of_one_stack_do_not_reach_another():
     desired = desired_of(secrets=[replace(wanted("db"), stack_keys=(("blog", "token"),))])
     wiki = service_of("wiki_web", stack="wiki", references=(reference("db_v1", "pw"),))
     swarm = world_of({}, [secret_of(1)], [wiki]).swarm
-    assert keys_in_configuration("blog", desired, swarm) == {"db": "db", "token": "db"}
-    assert keys_in_configuration("wiki", desired, swarm) == {"db": "db"}
-    assert [assumed_keys(stack, desired, swarm) for stack in ("blog", "wiki")] == [[], ["db"]]
+    assert secret_names_by_key_from_configuration("blog", desired, swarm) == {
+        "db": "db",
+        "token": "db",
+    }
+    assert secret_names_by_key_from_configuration("wiki", desired, swarm) == {"db": "db"}
+    assert [
+        secrets_with_unknown_stack_key(stack, desired, swarm) for stack in ("blog", "wiki")
+    ] == [[], ["db"]]
     for unknown in ("", "blgo"):
         with pytest.raises(AmbiguousKey, match="blog, wiki"):
-            keys_in_configuration(unknown, desired, swarm)
+            secret_names_by_key_from_configuration(unknown, desired, swarm)
 
 
 LATELY = "2026-11-20T00:00:00Z"
@@ -128,8 +135,10 @@ CONFIGURED = replace(wanted("db"), aliases=(("", "db-pw"),))
 def test_a_key_that_names_a_usable_alias_is_left_alone(secret, docker_secrets, left_alone):
     desired, swarm = desired_of(secrets=[secret]), world_of({}, docker_secrets).swarm
     stack = stack_of(a="db-pw")
-    keys = keys_in_files(stack, desired, swarm)
+    keys = secret_names_by_key_from_stack_files(stack, desired, swarm)
     assert keys == {"a": "db"}
-    assert alias_keys(stack, keys, desired, swarm) == left_alone
-    assert alias_keys(stack_of(a="db_v1"), keys, desired, swarm) == []
-    assert bool(alias_keys(Stack(), {"db": "db"}, desired, swarm)) == bool(left_alone)
+    assert stack_keys_naming_aliases(stack, keys, desired, swarm) == left_alone
+    assert stack_keys_naming_aliases(stack_of(a="db_v1"), keys, desired, swarm) == []
+    assert bool(stack_keys_naming_aliases(Stack(), {"db": "db"}, desired, swarm)) == bool(
+        left_alone
+    )

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from bridge.setup.advice import wrong_value_advice
+from bridge.setup.advice import advice_to_survive_wrong_value
 
 DELAYED = {"Parallelism": 1, "Delay": 10 * 10**9}
 DATABASE = {"Config": {"Volumes": {"/data": {}}}}
@@ -25,5 +25,5 @@ DATABASE = {"Config": {"Volumes": {"/data": {}}}}
 )
 def test_the_advice_names_only_what_is_missing(tasks, update, image, keys):
     spec = {"Mode": {"Replicated": {}}, "TaskTemplate": {}, "UpdateConfig": update}
-    text = wrong_value_advice(spec, image, tasks, has_room=True)
+    text = advice_to_survive_wrong_value(spec, image, tasks, has_room=True)
     assert re.findall("`(.+?)`", text or "") == keys

@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.sidecar.deployment import config_content
-from bridge.sidecar.edits import awaits_adoption, undeployed_edit
+from bridge.sidecar.edits import describe_undeployed_edit, has_hand_made_secret_named_like_entry
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin, digest_of
+from bridge.sidecar.origin import DeployOrigin, digest_of_file_contents
 from tests.support.builders import wanted
 
 
@@ -24,7 +24,7 @@ def launcher(tmp_path):
 
 def deployed(launcher, place=None):
     """Return an engine whose stack has the files as they are now."""
-    stack_file = digest_of(launcher.stack_file.read_bytes())
+    stack_file = digest_of_file_contents(launcher.stack_file.read_bytes())
     labels = DeployOrigin("files", place or launcher.host_and_folder, stack_file).labels()
     services = {launcher.service: {"Spec": {"Labels": labels}}}
     content = config_content(str(launcher.config))
@@ -42,24 +42,26 @@ def deployed(launcher, place=None):
 )
 def test_an_edit_of_any_file_is_noted(launcher, tmp_path, file, text, named):
     engine = deployed(launcher)
-    assert undeployed_edit(engine, launcher, launcher.config) is None
+    assert describe_undeployed_edit(engine, launcher, launcher.config) is None
     (tmp_path / file).write_text(text)
-    assert f"{named}. `vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
+    assert f"{named}. `vault-bridge deploy`" in describe_undeployed_edit(
+        engine, launcher, launcher.config
+    )
 
 
 def test_a_stale_copy_is_not_advised_to_deploy(launcher):
     engine = deployed(launcher, "other:/etc/vault-bridge")
     launcher.config.write_text("secrets: {}")
-    assert "stale copy" in undeployed_edit(engine, launcher, launcher.config)
+    assert "stale copy" in describe_undeployed_edit(engine, launcher, launcher.config)
     launcher.digest_file.write_text("files\n")
-    assert "stale copy" not in undeployed_edit(engine, launcher, launcher.config)
+    assert "stale copy" not in describe_undeployed_edit(engine, launcher, launcher.config)
 
 
 def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
     engine = Mock(services=lambda _: {})
-    assert "`vault-bridge deploy`" in undeployed_edit(engine, launcher, launcher.config)
+    assert "`vault-bridge deploy`" in describe_undeployed_edit(engine, launcher, launcher.config)
     launcher.config.unlink()
-    assert undeployed_edit(engine, launcher, launcher.config) is None
+    assert describe_undeployed_edit(engine, launcher, launcher.config) is None
 
 
 @pytest.mark.parametrize(
@@ -69,4 +71,4 @@ def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
 def test_only_an_entrys_hand_made_secret_awaits_adoption(name, labels, awaits):
     engine = Mock()
     engine.secrets.return_value = {name: {"Spec": {"Labels": labels}}}
-    assert awaits_adoption(engine, [wanted("db")]) == awaits
+    assert has_hand_made_secret_named_like_entry(engine, [wanted("db")]) == awaits

@@ -2,7 +2,7 @@
 
 from unittest.mock import Mock
 
-from bridge.sidecar.former_configs import own_configs, remove_unused
+from bridge.sidecar.former_configs import ids_of_configs_created_by_deploy, remove_unused_configs
 
 
 def spec(config):
@@ -17,5 +17,5 @@ def test_only_its_own_unused_configs_are_removed():
     plugin = {"Spec": {"TaskTemplate": {}}}
     service = {"Spec": spec(present), "PreviousSpec": spec(previous)}
     engine.api.services.return_value = [plugin, service]
-    remove_unused(engine, own_configs(engine, "b"))
+    remove_unused_configs(engine, ids_of_configs_created_by_deploy(engine, "b"))
     engine.remove_config.assert_called_once_with(unused)

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.sidecar.confinement import Confinement
+from bridge.sidecar.confinement import EngineSecurityOptions
 from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.origin import DeployOrigin
@@ -34,10 +34,12 @@ def test_only_what_a_registry_has_is_pinned(digest, published, expected):
 
 def test_each_confinement_has_its_remedy():
     def of(*options):
-        return Confinement.of({"SecurityOptions": options, "DockerRootDir": "/docker/1000.2000"})
+        return EngineSecurityOptions.of(
+            {"SecurityOptions": options, "DockerRootDir": "/docker/1000.2000"}
+        )
 
-    assert of("name=seccomp,profile=default") == Confinement()
-    assert of("name=userns") == Confinement((1000, 2000))
+    assert of("name=seccomp,profile=default") == EngineSecurityOptions()
+    assert of("name=userns") == EngineSecurityOptions((1000, 2000))
     assert "`chown 1000 '/my socket'`" in of("name=userns").socket_denied_message("/my socket")
     assert "SELinux" in of("name=selinux").socket_denied_message("/s")
     assert "chown" not in of("name=selinux").socket_denied_message("/s")

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.errors import Exit
 from bridge.model.reporting.findings import Finding, Level
-from bridge.sidecar.checks import with_networks
+from bridge.sidecar.checks import with_network_hint_if_unreachable
 from bridge.sidecar.networking import Networking
 from bridge.sidecar.stack_file import read_stack
 from tests.unit.sidecar.initialised import init
@@ -58,4 +58,4 @@ def test_a_task_equals_its_stack_file(hosts):
 def test_an_earlier_launchers_network_does_not_stop_the_upgrade(monkeypatch):
     monkeypatch.delenv("BRIDGE_STAND_IN", raising=False)
     finding = Finding(Level.ERROR, "secrets.db.precheck", "", Exit.HELD, unreachable="db")
-    assert with_networks(finding, Mock()).code == Exit.DONE
+    assert with_network_hint_if_unreachable(finding, Mock()).code == Exit.DONE

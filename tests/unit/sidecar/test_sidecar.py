@@ -23,7 +23,7 @@ from bridge.sidecar.deployment import (
     CONFIG_PATH_IN_TASK,
     GENERATED_MARKER,
     config_content,
-    updated_rules,
+    updated_haproxy_rules,
 )
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.progress import DeployFailed, roll_back_mismatched_service, why_not_converged
@@ -99,9 +99,9 @@ def test_included_files_are_deployed(tmp_path):
 def test_updated_rules_keep_the_operators_choices():
     enabled = haproxy_config().replace("# http-request allow", "http-request allow", 1)
     old = enabled.replace("    nbthread 1\n", "")
-    assert updated_rules(old, haproxy_config()) == enabled != old
+    assert updated_haproxy_rules(old, haproxy_config()) == enabled != old
     own = old.replace(GENERATED_MARKER, "")
-    assert updated_rules(own, haproxy_config()) == own
+    assert updated_haproxy_rules(own, haproxy_config()) == own
 
 
 def service(update=None):

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.model.reporting.findings import Level
 from bridge.servers.vault.user_locations import where_role_keeps_database_users
-from bridge.sources.database.kind import check_revocation
+from bridge.sources.database.kind import check_revocation_statements
 from bridge.sources.database.statements import check_mongodb_revocation_database
 from tests.support.builders import ROLE
 
@@ -30,7 +30,7 @@ DROP = "DROP USER '{{name}}'@'%'; KILL USER '{{name}}'"
 def test_a_role_that_drops_definers(granted, revocation, levels):
     creation = "CREATE USER '{{name}}'@'%'; GRANT " + granted + " TO '{{name}}'@'%'"
     role = {"creation_statements": [creation], "revocation_statements": [revocation]}
-    findings = check_revocation(ROLE, role, "secrets.db")
+    findings = check_revocation_statements(ROLE, role, "secrets.db")
     assert [finding.level for finding in findings if "definer" in finding.message] == levels
 
 

@@ -123,7 +123,7 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
 
 def _apply_gates_and_rules(case: AdmissionInput) -> None:
     rollout, context = case.rollout, case.context
-    rollout.defer_changes(_holds_from_gates(case))
+    rollout.defer_changes(_first_gate_hold_for_each_change(case))
     for rule in ADMISSION_RULES:
         if rollout.ready:
             rollout.defer_changes(rule(case))
@@ -135,7 +135,7 @@ def _apply_gates_and_rules(case: AdmissionInput) -> None:
             rollout.add_notice_if_expiry_overrides_hold(binding, "rollout.windows is closed")
 
 
-def _holds_from_gates(case: AdmissionInput) -> Iterator[Hold]:
+def _first_gate_hold_for_each_change(case: AdmissionInput) -> Iterator[Hold]:
     """For each pending change of the service, yield the hold of the first gate that stops it."""
     for binding in case.rollout.ready:
         for gate in ADMISSION_GATES:

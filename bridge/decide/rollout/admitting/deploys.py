@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
-    record_that_deploys_interrupt_starts,
+    record_that_deploys_replace_starting_tasks,
     was_rollout_of_wanted_version_undone,
 )
 from bridge.decide.rollout.service import ServiceRollout
@@ -73,7 +73,7 @@ def _services_awaiting_alias_switch(
 ) -> list[ServiceRollout]:
     """Return the services that a deploy sent back to the alias, and that stay there for now."""
     waiting = [rollout for rollout in back_on_alias if _may_stay_on_alias(rollout, name, aliases)]
-    if any(_blocks_alias_switch(rollout, name, aliases) for rollout in users):
+    if any(_does_service_delay_alias_switch(rollout, name, aliases) for rollout in users):
         # The switch may never come, so no service waits for it on the former value (I8). The
         # exception is a service whose new tasks deploys replace before they are up.
         waiting = [
@@ -82,7 +82,9 @@ def _services_awaiting_alias_switch(
     return waiting
 
 
-def _blocks_alias_switch(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
+def _does_service_delay_alias_switch(
+    rollout: ServiceRollout, name: str, aliases: AliasState
+) -> bool:
     """Return whether the service delays the alias switch because its tasks fail or cannot start."""
     binding = rollout.bindings[name]
     if any(
@@ -95,7 +97,7 @@ def _blocks_alias_switch(rollout: ServiceRollout, name: str, aliases: AliasState
         and rollout.status.lacks_tasks
     ):
         return True
-    if _has_admitted_change(rollout, name):
+    if _has_ready_change_for_secret(rollout, name):
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
@@ -119,7 +121,7 @@ def _services_on_outdated_alias(
     return [rollout for rollout in rollouts if rollout.service.id in ids]
 
 
-def _has_admitted_change(rollout: ServiceRollout, name: str) -> bool:
+def _has_ready_change_for_secret(rollout: ServiceRollout, name: str) -> bool:
     return any(binding.name == name for binding in rollout.ready)
 
 
@@ -127,7 +129,8 @@ def _can_switch_alias(name: str, aliases: AliasState, on_alias: Sequence[Service
     if aliases.due is None or aliases.lacking or not on_alias:
         return False
     return all(
-        _has_admitted_change(r, name) and r.bindings[name].wanted == aliases.due for r in on_alias
+        _has_ready_change_for_secret(r, name) and r.bindings[name].wanted == aliases.due
+        for r in on_alias
     )
 
 
@@ -155,7 +158,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
     if (
         wanted is None
         or _must_leave_alias(rollout, name)
-        or not _has_admitted_change(rollout, name)
+        or not _has_ready_change_for_secret(rollout, name)
     ):
         return False
     if binding.alone:
@@ -165,7 +168,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
     if wanted == aliases.due:
         return not aliases.lacking
     if can_be_proved_only_via_alias(rollout.service, wanted, rollout.context):
-        return rollout.context.now < _time_when_deploys_count_as_over(rollout)
+        return rollout.context.now < _time_when_no_more_deploys_are_expected(rollout)
     # Without a finished rollout, it must prove the version first.
     return not wanted.is_rollout_complete and wanted.finished_rollout_to(rollout.service.id)
 
@@ -181,7 +184,7 @@ def _must_leave_alias(rollout: ServiceRollout, name: str) -> bool:
     return is_exempt_from(Gate.ALIAS_SWITCH, binding)
 
 
-def _time_when_deploys_count_as_over(rollout: ServiceRollout) -> float:
+def _time_when_no_more_deploys_are_expected(rollout: ServiceRollout) -> float:
     """Return the time at which the bridge stops expecting another deploy of the service.
 
     That is ``rollout.timeout`` after the service's spec was last written.
@@ -194,10 +197,10 @@ def _keep_service_on_alias(
 ) -> None:
     binding = rollout.bindings[name]
     if binding.wanted and _do_deploys_keep_tasks_from_starting(rollout, name):
-        record_that_deploys_interrupt_starts(rollout, binding.wanted)
+        record_that_deploys_replace_starting_tasks(rollout, binding.wanted)
         holds = (hold for other in others for hold in other.holds if hold.secret == name)
         if any(hold.reason == Reason.WAITING_FOR_WAVE for hold in holds):
-            until = _time_when_deploys_count_as_over(rollout)
+            until = _time_when_no_more_deploys_are_expected(rollout)
             message = "deploys replace its new tasks before they are up, so it stays on the alias"
             rollout.defer_changes(
                 [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
@@ -220,7 +223,7 @@ def _services_blocking_alias_switch(
     if stuck:
         return sorted(stuck)
     if RolloutOutlook.ADVANCING in outlooks.values() or any(
-        _has_admitted_change(other, name) for other in others
+        _has_ready_change_for_secret(other, name) for other in others
     ):
         return []
     binding = rollout.bindings[name]

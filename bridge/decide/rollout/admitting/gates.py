@@ -12,14 +12,14 @@ from bridge.decide.rollout.admitting.case import (
     exceeds_max_services,
 )
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.damage import SpecDamage, has_failure_loop_to_report
+from bridge.decide.rollout.binding.damage import SpecDamage, are_tasks_failing_repeatedly
 from bridge.decide.rollout.binding.restored_files import steps_when_deploys_remove_secret
-from bridge.decide.rollout.binding.rollback import may_fail_on_any_version
+from bridge.decide.rollout.binding.rollback import may_service_itself_be_at_fault
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import (
     hash_of_task_start_conditions,
-    is_retry_of_blocked_rollout,
+    is_retry_after_failed_task_start,
 )
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import (
@@ -152,7 +152,7 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
     service, rollout = binding.service, case.rollout
     if service.update not in UPDATE_IN_PROGRESS:
         return None  # a paused update is left to ``_hold_if_release_failed``
-    if case.context.swarm.is_unplaced(service):
+    if case.context.swarm.has_no_node_for(service):
         return None  # that update waits for a node, and may never finish
     if rollout.cut_short and binding.on_alias:
         return None  # the deploy's update only undoes the bridge's
@@ -197,7 +197,7 @@ def _hold_if_release_failed(case: AdmissionInput, binding: Binding) -> Hold | No
     return hold_during_failed_release(case.rollout, binding)
 
 
-def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_version_failed_on_other_service(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold a candidate that has failed on another service."""
     version = binding.candidate
     if version is None:
@@ -209,9 +209,9 @@ def _hold_if_failed_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | 
         return None
     message = f"{version.docker_name} is held back, since it failed on {failure}"
     steps: Steps = ()
-    for service_id in version.failed_services:
+    for service_id in version.failed_service_ids:
         failed = case.context.swarm.service_by_id.get(service_id)
-        if failed and may_fail_on_any_version(service_id, binding.target, version):
+        if failed and may_service_itself_be_at_fault(service_id, binding.target, version):
             steps = steps_to_fix_service_first(failed.name)
     return binding.make_hold(Reason.FAILED_ELSEWHERE, message, steps=steps)
 
@@ -245,7 +245,9 @@ def _hold_until_verdict_on_other_service(case: AdmissionInput, binding: Binding)
     return binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
 
 
-def _hold_if_suspected_elsewhere(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_version_is_suspect_on_other_service(
+    case: AdmissionInput, binding: Binding
+) -> Hold | None:
     """Hold the change to a version that is a suspect in another service's failure.
 
     The hold lasts until that other service has tried the version alone. There is no hold if that
@@ -352,10 +354,12 @@ def _can_try_suspect_alone(
     if not (rollout.lacks_tasks_while_not_updating or stopped):
         return True
     # The try needs a healthy service, so something must be under way that may restore this one.
-    return rollout.is_in_progress or rollout.verdict_pending or _can_roll_back(case, rollout)
+    return (
+        rollout.is_in_progress or rollout.verdict_pending or _can_send_rollback_now(case, rollout)
+    )
 
 
-def _can_roll_back(case: AdmissionInput, rollout: ServiceRollout) -> bool:
+def _can_send_rollback_now(case: AdmissionInput, rollout: ServiceRollout) -> bool:
     """Return whether the service is due for a rollback that can be sent now.
 
     A pause may hold the rollback. So may the backoff for an update that keeps being reverted.
@@ -389,16 +393,16 @@ def _hold_retry_after_failed_start(case: AdmissionInput, binding: Binding) -> Ho
     The retry needs a timer, because Swarm sends no event when the cause is gone, for example when
     an image registry is reachable again.
     """
-    if case.latest_block is None or not is_retry_of_blocked_rollout(binding):
+    if case.latest_block is None or not is_retry_after_failed_task_start(binding):
         return None
     version, block = case.latest_block
     service = binding.service
     if block.again:
         return None  # the retry has begun
-    if case.context.swarm.is_unplaced(service):
+    if case.context.swarm.has_no_node_for(service):
         # ``_hold_if_no_node_fits`` has let it pass: it starts no task, and so is no retry
         return None
-    if version.id in service.secret_ids and not _would_queue_second_task(
+    if version.id in service.secret_ids and not _would_add_second_pending_task_to_slot(
         case.rollout, binding, block
     ):
         return None  # the service is still on the blocked version, so this change is no retry
@@ -426,7 +430,7 @@ def _retry_time_after_failed_start(
     return blocked_at + backoff_delay(block.tries, first, longest)
 
 
-def _would_queue_second_task(
+def _would_add_second_pending_task_to_slot(
     rollout: ServiceRollout, binding: Binding, block: BlockedRollout
 ) -> bool:
     """Return whether the update would add a task to a slot where one already waits for a node.
@@ -464,7 +468,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
     """Hold, with backoff, an update that another tool or Swarm reverts again and again."""
     service, swap = binding.service, binding.swap
     context, now = case.context, case.context.now
-    until = _earliest_resend_time(binding, context)
+    until = _when_reverted_update_may_be_resent(binding, context)
     if swap is None or until is None:
         return None
     last_sent = context.memory.rolls[service.id, swap.to_id][-1]
@@ -474,7 +478,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
     if binding.has_invalid_credential:
         # Replacements that took turns would each fail for the other dead credential (I17).
-        until = max(until, _resend_time_for_invalid_credentials(case.rollout))
+        until = max(until, _when_credential_replacement_may_be_resent(case.rollout))
     if now >= until:
         return None
     visible_at = context.last_update_by_service[service.id] + UPDATE_VISIBLE_AFTER
@@ -490,7 +494,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
     return binding.make_hold(Reason.DRIFTED, message, until=until, steps=steps)
 
 
-def _resend_time_for_invalid_credentials(rollout: ServiceRollout) -> float:
+def _when_credential_replacement_may_be_resent(rollout: ServiceRollout) -> float:
     """Return when the update that replaces the service's invalid credentials may be sent again.
 
     Each replacement that was reverted has its own backoff. All replacements must go into one
@@ -499,11 +503,12 @@ def _resend_time_for_invalid_credentials(rollout: ServiceRollout) -> float:
     """
     dead = (binding for binding in rollout.bindings.values() if binding.has_invalid_credential)
     return max(
-        (_earliest_resend_time(binding, rollout.context) or 0.0 for binding in dead), default=0.0
+        (_when_reverted_update_may_be_resent(binding, rollout.context) or 0.0 for binding in dead),
+        default=0.0,
     )
 
 
-def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
+def _when_reverted_update_may_be_resent(binding: Binding, context: Context) -> float | None:
     """Return when a change that was reverted may be sent again; None if no backoff applies."""
     if binding.swap is None:
         return None
@@ -521,15 +526,15 @@ def _earliest_resend_time(binding: Binding, context: Context) -> float | None:
     if binding.damage in (SpecDamage.MISSING_FILE, SpecDamage.REMOVED_SECRET):
         longest = FIRST_RESEND_DELAY  # tasks fail without the file
     elif binding.has_invalid_credential or (
-        binding.damage and has_failure_loop_to_report(binding.service, context)
+        binding.damage and are_tasks_failing_repeatedly(binding.service, context)
     ):
         # The service is failing, so it waits no longer than it would for a new generation.
         longest = min(MAX_RESEND_DELAY_WHILE_FAILING, context.rollout.timeout)
     return sent_times[-1] + backoff_delay(repeats, FIRST_RESEND_DELAY, longest)
 
 
-def _hold_rollback_during_retry(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return recovery.hold_rollback_until_next_failure(case.rollout, binding)
+def _hold_rollback_while_version_is_retried(case: AdmissionInput, binding: Binding) -> Hold | None:
+    return recovery.hold_rollback_until_another_task_fails(case.rollout, binding)
 
 
 ADMISSION_GATES = (
@@ -541,14 +546,14 @@ ADMISSION_GATES = (
     _hold_if_lease_unconfirmed,
     _hold_if_no_node_fits,
     _hold_if_other_update_runs,
-    _hold_if_failed_elsewhere,
+    _hold_if_version_failed_on_other_service,
     _hold_if_release_failed,
-    _hold_if_suspected_elsewhere,
+    _hold_if_version_is_suspect_on_other_service,
     _hold_if_other_service_down,
     _hold_if_window_closed,
     _hold_retry_after_failed_start,
     _hold_if_drifted,
     _hold_if_repeatedly_reverted,
-    _hold_rollback_during_retry,
+    _hold_rollback_while_version_is_retried,
     _hold_until_verdict_on_other_service,  # last, so that this brief hold hides no lasting one
 )

@@ -21,7 +21,7 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.joint_retries import with_secrets_retried_together
+from bridge.decide.rollout.situations.joint_retries import with_secrets_of_same_retry_request
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
@@ -52,8 +52,8 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         for binding in rollout.ready
         if _replaces_possible_cause_of_failure(rollout, binding)
     }
-    cures = with_secrets_retried_together(cures, rollout)
-    if _repeats_failed_rollback(rollout):
+    cures = with_secrets_of_same_retry_request(cures, rollout)
+    if _is_down_and_rollback_target_failed_too(rollout):
         return  # the rollback alone would fail again, and any waiting version may help
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
@@ -65,7 +65,7 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         yield from _hold_until_open_rollout_is_proved(rollout)
 
 
-def _repeats_failed_rollback(rollout: ServiceRollout) -> bool:
+def _is_down_and_rollback_target_failed_too(rollout: ServiceRollout) -> bool:
     """Return whether the service is down, and has already failed on its rollback target too.
 
     Sending the rollback by itself would then only fail again.
@@ -107,7 +107,7 @@ def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Bindin
     """Return whether a change replaces a version that may be keeping the service down."""
     if binding.current is None:
         return False
-    record = binding.current.open_record(binding.service.id)
+    record = binding.current.open_rollout_record(binding.service.id)
     if record is None:
         return False
     if rollout.is_in_progress:
@@ -159,7 +159,7 @@ def _join_docker_secret_names(rollout: ServiceRollout, secrets: set[str]) -> str
     return ", ".join(names)
 
 
-def _hold_others_for_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_other_changes_to_try_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the service's other changes, so that it can try an urgently needed suspect alone.
 
     The service needs a suspect urgently if it may never recover without that version, for example
@@ -189,7 +189,7 @@ def _wanted_version_repeats_earlier_value(binding: Binding) -> bool:
     return binding.wanted is not None and bool(binding.wanted.same)
 
 
-def _try_suspects_one_by_one(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_try_suspects_one_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
     """Hold suspect versions so that the service tries one at a time, and only while healthy.
 
     Only then does a failure show that the suspect is the cause. Changes to versions that are not
@@ -248,7 +248,7 @@ def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
     return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURE_CAUSES)
 
 
-def _hold_if_rollback_target_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_if_rollback_credential_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
     """Hold a rollback while it is unclear whether the credential to return to is lost.
 
     One lookup in Vault has suggested that the credential's lease is gone. The service's whole
@@ -274,7 +274,7 @@ def _holds_of_possibly_lost_rollback_targets(ready: Sequence[Binding]) -> Iterat
                 yield hold
 
 
-def _hold_for_imminent_change(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_if_another_change_is_about_to_join(case: AdmissionInput) -> Iterator[Hold]:
     """Hold the service's update briefly if a further change is about to be ready for it.
 
     One update can then carry both. The further change may be a version that is being created, the
@@ -377,9 +377,9 @@ ADMISSION_RULES = (
     _hold_for_approval,  # first, or others would wait for the turn of a change that it then holds
     _hold_until_retry_is_due,
     _hold_to_try_one_candidate_at_a_time,
-    _hold_others_for_urgent_suspect,
-    _try_suspects_one_by_one,
-    _hold_if_rollback_target_may_be_lost,
-    _hold_for_imminent_change,
+    _hold_other_changes_to_try_urgent_suspect,
+    _hold_to_try_suspects_one_at_a_time,
+    _hold_if_rollback_credential_may_be_lost,
+    _hold_if_another_change_is_about_to_join,
     _hold_to_batch_further_changes,
 )

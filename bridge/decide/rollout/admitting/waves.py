@@ -28,7 +28,7 @@ from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     do_deploys_keep_tasks_from_starting,
 )
-from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_of
+from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_index_of
 from bridge.model.cycle.actions import service_id_in_backoff_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import top_ranked
@@ -80,7 +80,7 @@ def hold_later_waves(
     if not pending_waves:
         return
     for rollout in rollouts:
-        rollout.defer_changes(_holds_for_earlier_waves(rollout, pending_waves))
+        rollout.defer_changes(_hold_until_earlier_waves_have_baked(rollout, pending_waves))
 
 
 def _hold_jobs_until_servers_have_baked(
@@ -94,14 +94,16 @@ def _hold_jobs_until_servers_have_baked(
             if version is None or version == binding.current or is_exempt_from(Gate.WAVE, binding):
                 continue
             if version.id not in trying:
-                trying[version.id] = _server_trying_version(version, users[version.secret])
+                trying[version.id] = _name_of_server_trying_version(version, users[version.secret])
             if server := trying[version.id]:
                 why = f"{version.docker_name} must first work on {server}"
                 holds.append(binding.make_hold(Reason.WAITING_FOR_WAVE, why, waits=True))
         job.defer_changes(holds)
 
 
-def _server_trying_version(version: SecretVersion, users: Sequence[ServiceRollout]) -> str | None:
+def _name_of_server_trying_version(
+    version: SecretVersion, users: Sequence[ServiceRollout]
+) -> str | None:
     """Return the name of a server or worker that is trying the version, or is about to."""
     for rollout in users:
         service = rollout.service
@@ -129,7 +131,7 @@ def _changes_subject_to_waves(
                 yield binding, version, waves
 
 
-def _holds_for_earlier_waves(
+def _hold_until_earlier_waves_have_baked(
     rollout: ServiceRollout, pending_waves: Mapping[str, _PendingWave | None]
 ) -> Iterator[Hold]:
     comes_last = is_bridge_service(rollout.service, rollout.context)
@@ -137,7 +139,7 @@ def _holds_for_earlier_waves(
         pending_wave = pending_waves[version.id]
         if pending_wave is None:
             continue  # every wave has passed
-        if not comes_last and wave_of(rollout.service.name, waves) <= pending_wave.wave:
+        if not comes_last and wave_index_of(rollout.service.name, waves) <= pending_wave.wave:
             continue  # it is this service's turn
         if is_exempt_from(Gate.WAVE, binding):
             rollout.add_notice_if_expiry_overrides_hold(binding, pending_wave.why)
@@ -163,7 +165,7 @@ def _first_pending_wave(
         if has_had_a_canary and has_no_node_to_try_version_on(rollout, version):
             continue
         if not _is_service_done_trying_version(rollout, version):
-            by_wave.setdefault(wave_of(rollout.service.name, waves), []).append(rollout)
+            by_wave.setdefault(wave_index_of(rollout.service.name, waves), []).append(rollout)
     if not by_wave:
         return None
     first = min(by_wave)

@@ -24,7 +24,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import (
     Quarantine,
     QuarantineCause,
-    UndecidedTries,
+    RetriesWithoutVerdict,
     quarantine_label_name,
 )
 from bridge.model.stored.secret_version import SecretVersion
@@ -52,7 +52,7 @@ def quarantine_on_first_task_failure(
     has_server = any(r.service.desired_tasks and not r.service.is_job for r in rollouts)
     for rollout in rollouts:
         service, version = rollout.service, rollout.bindings[target.secret.name].current
-        if version is None or not _awaits_verdict(rollout, version):
+        if version is None or not _should_judge_version_by_first_tasks(rollout, version):
             continue
         if service.completed and not service.is_job:
             continue  # it may be a finished job, which a rollback would run again
@@ -67,7 +67,9 @@ def quarantine_on_first_task_failure(
             by, failure = QuarantineCause.FAILURE, _describe_job_failure(rollout, version)
         if failure and _has_rollback_target(rollout, version):
             at = timestamp(context.now)
-            mark = Quarantine(by, at, failure, tries=UndecidedTries(frame=service.frame, at=at))
+            mark = Quarantine(
+                by, at, failure, tries=RetriesWithoutVerdict(frame=service.frame, at=at)
+            )
             why = f"set aside for {service.name}: {failure}"
             put = {quarantine_label_name(service.id): mark.write()}
             yield Annotate.for_version(version, reason=Reason.ROLL_FAILED, why=why, put=put)
@@ -85,7 +87,7 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
     return any(swarm.exists(each) and each not in swarm.version_by_id for each in former_ids)
 
 
-def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: SecretVersion) -> bool:
     """Return whether this module should judge a version in the service's spec now.
 
     The version must be a candidate that is not quarantined for the service, and its value must
@@ -98,7 +100,7 @@ def _awaits_verdict(rollout: ServiceRollout, version: SecretVersion) -> bool:
     if has_same_value_as_proven_version(rollout, version):
         return False
     changes = rollout.status.changes
-    if not all(change.was_deferred for change in changes):
+    if not all(change.began_without_tasks for change in changes):
         return False  # an update, also of another secret, gets its verdict first
     if changes and (rollout.verdict_pending or service.runs_to_completion):
         return False  # it was scaled up, and the rollout step judges it in this cycle
@@ -137,11 +139,13 @@ def _describe_server_failure(rollout: ServiceRollout, version: SecretVersion) ->
         return None  # it had a rollout, which has its own verdict
     if observed.refuted:
         return observed.refuted
-    if not observed.progress.lacks_tasks or _may_be_waiting_for_database(rollout, version):
+    if not observed.progress.lacks_tasks or _may_crashes_be_due_to_database_startup(
+        rollout, version
+    ):
         return None
     if service.update in UPDATE_IN_PROGRESS and rollout.updating:
         return None  # Swarm may roll that update back by itself
-    if observed.watch.keeps_vanishing:
+    if observed.watch.has_unlisted_crash_loop:
         return VANISHING_TASKS_MESSAGE
     if version.is_rolling_to(service.id):
         return _describe_failure_after_scale_up(rollout, version)
@@ -156,7 +160,9 @@ def _describe_server_failure(rollout: ServiceRollout, version: SecretVersion) ->
     return None
 
 
-def _may_be_waiting_for_database(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def _may_crashes_be_due_to_database_startup(
+    rollout: ServiceRollout, version: SecretVersion
+) -> bool:
     """Return whether crashes after a scale-up may only mean that a database is still starting.
 
     The service gets a grace period, ``DATABASE_START_GRACE``, after the scale-up. Return True if
@@ -210,7 +216,7 @@ def quarantine_failed_alias_version(
             or not target.good_version_before(version, "")
         ):
             continue
-        if version.id in context.swarm.aliased_ids:
+        if version.id in context.swarm.version_ids_held_by_aliases:
             mark = Quarantine(
                 QuarantineCause.FAILURE, timestamp(context.now), next(iter(failures.values()))
             )

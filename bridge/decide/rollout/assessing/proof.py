@@ -31,7 +31,7 @@ def version_ready_to_mark_good(
     are services whose tasks no node can take. In addition, each file of the version that a service
     uses must have been tried by at least one task.
     """
-    newest = _newest_candidate(target, context)
+    newest = _newest_version_if_candidate(target, context)
     if newest is None:
         return None
     # A service whose tasks have merely exited with 0 is no job here: it may be a dead server.
@@ -41,7 +41,7 @@ def version_ready_to_mark_good(
         for server in servers
     ):
         return None
-    if _has_run_on_any_service(newest, rollouts) and not _has_untried_file(
+    if _has_run_on_any_service(newest, rollouts) and not _has_file_that_no_task_has_tried(
         newest, target, rollouts, context
     ):
         return newest
@@ -62,7 +62,7 @@ def partly_proved_version(
     proved the version. That service can prove the version only after the alias has been switched to
     it.
     """
-    newest = _newest_candidate(target, context)
+    newest = _newest_version_if_candidate(target, context)
     if newest is None:
         return None
     awaits_the_alias = False
@@ -79,12 +79,12 @@ def partly_proved_version(
         has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
         if not has_baked or is_crashing_after_rollout(service, newest, context.swarm, context.now):
             return None
-    if awaits_the_alias or _has_untried_file(newest, target, rollouts, context):
+    if awaits_the_alias or _has_file_that_no_task_has_tried(newest, target, rollouts, context):
         return newest
     return None
 
 
-def _newest_candidate(target: SecretTarget, context: Context) -> SecretVersion | None:
+def _newest_version_if_candidate(target: SecretTarget, context: Context) -> SecretVersion | None:
     if not target.mirrors or context.swarm.has_unparsed_objects:
         return None
     newest = target.mirrors[0]
@@ -93,7 +93,7 @@ def _newest_candidate(target: SecretTarget, context: Context) -> SecretVersion |
     return newest
 
 
-def _has_untried_file(
+def _has_file_that_no_task_has_tried(
     version: SecretVersion,
     target: SecretTarget,
     rollouts: Sequence[ServiceRollout],
@@ -152,6 +152,6 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
     baked = version.finished_rollout_to(service.id) or rollout.baked
     if service.completed and not service.is_job:
         return False  # it may be a server that has stopped
-    if rollout.history.keeps_exiting_on(version.id, context.now):
+    if rollout.history.keeps_exiting_with_0_on_version(version.id, context.now):
         return False
     return baked and not is_crashing_after_rollout(service, version, context.swarm, context.now)

@@ -56,12 +56,14 @@ def assess_service(
     """Return a new ``ServiceRollout`` with the service's status, findings and any verdicts."""
     changes = _changes_with_open_rollout(service, bindings)
     observed = observe_service(
-        service, context, baseline_expires=_is_baseline_expiring(changes, bindings)
+        service,
+        context,
+        baseline_expires=_would_rollback_restore_expiring_credential(changes, bindings),
     )
     status = RolloutStatus(
         phase=Phase.UNKNOWN,
         changes=changes,
-        failures=_failure_reasons(bindings),
+        failures=_rollback_reasons_by_failed_secret(bindings),
         lacks_tasks=observed.progress.lacks_tasks and not service.torn,
         baked_at=observed.baked_at,
         resting=len(observed.progress.runs.resting),
@@ -86,12 +88,14 @@ def _changes_with_open_rollout(
     changes = []
     for binding in bindings.values():
         version = binding.current
-        if version and (record := version.open_record(service.id)):
+        if version and (record := version.open_rollout_record(service.id)):
             changes.append(SecretChange(version, record))
     return tuple(changes)
 
 
-def _is_baseline_expiring(changes: _Changes, bindings: Mapping[str, Binding]) -> bool:
+def _would_rollback_restore_expiring_credential(
+    changes: _Changes, bindings: Mapping[str, Binding]
+) -> bool:
     """Return whether rolling back ``changes`` would restore an expiring or invalid credential."""
     for change in changes:
         urgent = bindings[change.secret].target.urgent
@@ -109,7 +113,7 @@ def _is_updating(rollout: ServiceRollout) -> bool:
     return service.update in UPDATE_IN_PROGRESS and context.now < rollout.update_overdue_at
 
 
-def _failure_reasons(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
+def _rollback_reasons_by_failed_secret(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
     """Map each secret that is due for a rollback after a failure to the reason to report."""
     reasons = {}
     for binding in bindings.values():
@@ -226,7 +230,7 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     if service.update_would_rerun:
         conditions.report_exited_service(rollout)
         return Phase.IDLE
-    if _is_update_paused_by_regular_exit(rollout):
+    if _is_update_paused_by_normal_worker_exit(rollout):
         rollout.wake_updater = wake_updater_action(
             service, observed, timestamp(service.update_started)
         )
@@ -241,7 +245,7 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
     return Phase.DEFERRED if deferred else _phase_without_rollout_or_update(rollout)
 
 
-def _is_update_paused_by_regular_exit(rollout: ServiceRollout) -> bool:
+def _is_update_paused_by_normal_worker_exit(rollout: ServiceRollout) -> bool:
     """Return whether a rotation is stuck because Swarm took a worker's normal exit for a failure.
 
     Swarm has then paused the update of somebody's deploy. Until that update is resumed, the service
@@ -291,7 +295,7 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     status, bindings = rollout.status, rollout.bindings
     leaving = {name for name, binding in bindings.items() if binding.is_rollback and binding.swap}
     staying = [change for change in status.changes if change.secret not in leaving]
-    if leaving and _failure_message(rollout, status.changes):
+    if leaving and _why_rollout_has_failed(rollout, status.changes):
         staying = _exclude_already_baked_changes(rollout, staying)
     if not staying:
         in_flight = _is_still_updating_to_rejected_version(rollout)
@@ -299,7 +303,7 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
 
     forward = [change for change in staying if not bindings[change.secret].is_rollback]
     if not forward:
-        return _judge_without_rollback_target(rollout, staying)
+        return _status_without_rollback_target(rollout, staying)
     if rollout.service.is_job:
         # It was updated at a count of 0, so no task is there to bake.
         return _report_baking(rollout, staying, rollout.context.now)
@@ -336,7 +340,7 @@ def _exclude_already_baked_changes(
 def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
     if not rollout.service.desired_tasks or rollout.service.runs_to_completion:
         return False
-    return rollout.baked and not _failure_message(rollout, rollout.status.changes)
+    return rollout.baked and not _why_rollout_has_failed(rollout, rollout.status.changes)
 
 
 def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
@@ -350,14 +354,14 @@ def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
     """
     changes = rollout.status.changes
     by_operator = all(change.version.rolled_back for change in changes)
-    has_failed = not by_operator and bool(_failure_message(rollout, changes))
+    has_failed = not by_operator and bool(_why_rollout_has_failed(rollout, changes))
     return rollout.updating and not has_failed
 
 
-def _judge_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:
+def _status_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:
     """Return the status of a service on a quarantined version that has no rollback target."""
     status = rollout.status
-    if status.baked_at is not None and not _failure_message(rollout, changes):
+    if status.baked_at is not None and not _why_rollout_has_failed(rollout, changes):
         return _report_baking(rollout, changes, status.baked_at)  # it is recovering on that version
     if status.lacks_tasks:
         # The service is down for its other secrets too.
@@ -402,7 +406,7 @@ def _judge_if_failed_or_cannot_start(
     if rollout.wake_updater:
         return None  # the updater hangs on one task, and has not tried the others
 
-    failure = _failure_message(rollout, changes)
+    failure = _why_rollout_has_failed(rollout, changes)
     was_blocked = any(change.version.blocked_rollout_to(service.id) for change in changes)
     hindrance = start_obstacle_of(service, observed, was_blocked, failure)
     if hindrance and not is_paused_without_failure(service, observed):
@@ -418,15 +422,15 @@ def _judge_if_failed_or_cannot_start(
     return None
 
 
-def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
+def _why_rollout_has_failed(rollout: ServiceRollout, changes: _Changes) -> str:
     """Return why the rollout has failed; empty while it may still succeed."""
     service, observed, context = rollout.service, rollout.observed, rollout.context
     progress = observed.progress
     if service.update in PAUSED and not is_paused_without_failure(service, observed):
         return f"Swarm stopped the update ({service.update_message}){progress.error_suffix}"
-    if (exits := _describe_unexpected_task_exits(rollout)) and not _tolerates_task_exit(
-        rollout, changes
-    ):
+    if (
+        exits := _describe_unexpected_task_exits(rollout)
+    ) and not _should_rollout_continue_despite_task_exit(rollout, changes):
         return exits
     unfinished = progress.lacks_tasks or progress.stale
     if unfinished and not seconds_until_timeout(service, observed.watch, context.rollout):
@@ -441,9 +445,9 @@ def _failure_message(rollout: ServiceRollout, changes: _Changes) -> str:
 def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
     """Describe how the rollout's tasks have died or exited too early; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
-    if watch.died or (watch.crashed_at and rollout.history.has_swarm_given_up()):
+    if watch.died or (watch.crashed_at and rollout.history.has_swarm_stopped_restarting()):
         return f"a task did not stay up on it{progress.error_suffix}"
-    if watch.keeps_vanishing:
+    if watch.has_unlisted_crash_loop:
         return VANISHING_TASKS_MESSAGE
     if progress.runs.early:
         usual = progress.runs.usual
@@ -454,7 +458,7 @@ def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
     return ""
 
 
-def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
+def _should_rollout_continue_despite_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     """Return whether the rollout goes on although one of its new tasks has died.
 
     It goes on if the service got the version at 0 replicas and was just scaled up, since its
@@ -472,7 +476,9 @@ def _tolerates_task_exit(rollout: ServiceRollout, changes: _Changes) -> bool:
     # The same tasks carry all open changes, so the others recover along with an undecided one.
     undecided = any(
         change.version.awaits_retry_for_verdict(rollout.service.id)
-        or recovery.is_retried_while_rollback_is_due(rollout, rollout.bindings[change.secret])
+        or recovery.is_failed_version_retried_before_rollback(
+            rollout, rollout.bindings[change.secret]
+        )
         for change in rollout.status.changes
     )
     return (proven or undecided) and rollout.baked  # it has recovered since
@@ -499,7 +505,7 @@ def _record_that_tasks_cannot_start(
             rollout.bindings[change.secret].make_hold(hindrance.reason, hindrance.why)
         )
         if not _may_be_rollback_after_failed_start(rollout, change):
-            rolls_back = _may_rollback_let_tasks_start(service, change, hindrance)
+            rolls_back = _could_rollback_help_tasks_start(service, change, hindrance)
             records.label_that_tasks_cannot_start(
                 rollout, change.version, hindrance, back=rolls_back
             )
@@ -520,7 +526,7 @@ def _may_be_rollback_after_failed_start(rollout: ServiceRollout, change: SecretC
     return version != change.version and not block.again
 
 
-def _may_rollback_let_tasks_start(
+def _could_rollback_help_tasks_start(
     service: Service, change: SecretChange, hindrance: StartObstacle
 ) -> bool:
     """Return whether a rollback may let the service's tasks start again."""

@@ -259,7 +259,7 @@ def bindings_by_service(
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(removed_version_ids_still_referenced(target, swarm))
         has_failures = any(version.quarantined or version.failed for version in target.mirrors)
-        for service in _services_using(unlisted_ids, listed, swarm):
+        for service in _services_that_use_secret_or_are_listed(unlisted_ids, listed, swarm):
             files = service_files_of(
                 service,
                 secret.name,
@@ -272,7 +272,9 @@ def bindings_by_service(
             )
             binding = _make_binding(service, target, own, files, swarm, secret.name in apply_fields)
             entries = listed.get(service.name, ())
-            binding = _with_alias_state(_hold_if_guard_forbids(binding, entries, context), context)
+            binding = _with_alias_fields_set(
+                _with_hold_if_guard_would_refuse(binding, entries, context), context
+            )
             if damage := spec_damage_of(service, target, binding.current, files, context):
                 binding = _with_repair_of_broken_spec(
                     replace(binding, damage=damage), files, entries, context
@@ -285,7 +287,7 @@ def bindings_by_service(
     return by_service
 
 
-def _services_using(
+def _services_that_use_secret_or_are_listed(
     secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView
 ) -> Iterable[Service]:
     """Return the services that refer to any of ``secret_ids``, and those named in ``names``."""
@@ -299,7 +301,7 @@ def _services_using(
     return users.values()
 
 
-def _hold_if_guard_forbids(
+def _with_hold_if_guard_would_refuse(
     binding: Binding, files: tuple[FileFields, ...], context: Context
 ) -> Binding:
     """Return the binding, with a hold if the guard would refuse the files that it adds or changes.
@@ -353,12 +355,12 @@ def _with_repair_of_broken_spec(
     for version in versions_that_may_repair_spec(binding.service, binding.target, current):
         if version == wanted and binding.swap:
             return replace(binding, is_repair=True)
-        if not _may_get_version_as_repair(unchanged, version, swarm):
+        if not _may_fall_back_to_version(unchanged, version, swarm):
             continue
         repair = _binding_for_roll_forward(
             replace(unchanged, wanted=version), version, swarm, alone=False
         )
-        if _hold_if_guard_forbids(repair, entries, context).swap:
+        if _with_hold_if_guard_would_refuse(repair, entries, context).swap:
             return replace(binding, repair=replace(repair, postponed=binding))
     return binding
 
@@ -385,7 +387,7 @@ def _with_retry_that_may_end_outage(
             break  # the wanted version passes the holds by itself
         # A newer version comes first, but may wait for a window or an approval.
         earlier = replace(binding, files=files, swap=None, hold=None, wanted=version)
-        if version.has_a_try_left(service.id) and _may_get_version_as_repair(
+        if version.will_be_retried_on(service.id) and _may_fall_back_to_version(
             earlier, version, context.swarm
         ):
             repair = _binding_for_roll_forward(earlier, version, context.swarm, alone=True)
@@ -393,7 +395,7 @@ def _with_retry_that_may_end_outage(
     return binding
 
 
-def _may_get_version_as_repair(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
+def _may_fall_back_to_version(binding: Binding, version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a broken service may fall back to ``version`` while its wanted one is held."""
     if binding.is_rollback:
         return False  # the rules for rollbacks have chosen among the older versions
@@ -404,7 +406,7 @@ def _may_get_version_as_repair(binding: Binding, version: SecretVersion, swarm: 
     return _hold_if_other_docker_secret_is_in_the_way(binding, version, swarm) is None
 
 
-def _with_alias_state(binding: Binding, context: Context) -> Binding:
+def _with_alias_fields_set(binding: Binding, context: Context) -> Binding:
     configured = binding.target.secret.aliases
     if not configured:
         return binding
@@ -450,7 +452,9 @@ def _make_binding(
             binding, ServiceFiles(references=references), current, rollback
         )
     if wanted is None or _must_not_move_to_version(binding, wanted):
-        warning = _warning_if_template_is_replaced(binding, None, swarm) if target.create else ""
+        warning = (
+            _warning_if_templated_secret_is_replaced(binding, None, swarm) if target.create else ""
+        )
         return replace(
             binding, files=ServiceFiles(references=references), hold=files.hold, ends=warning
         )
@@ -550,7 +554,7 @@ def _binding_for_roll_forward(
     swap = binding.files.swap_to(
         binding.name, wanted.id, wanted.docker_name, wanted.available_files
     )
-    warning = _warning_if_template_is_replaced(binding, wanted, swarm)
+    warning = _warning_if_templated_secret_is_replaced(binding, wanted, swarm)
     return replace(binding, swap=swap, alone=alone, ends=warning)
 
 
@@ -591,7 +595,7 @@ def _must_not_move_to_version(binding: Binding, wanted: SecretVersion) -> bool:
     current = binding.current
     if current and current in binding.target.mirrors:
         return wanted.order < current.order or awaits_verdict_on_suspect(current, binding.service)
-    return current is not None and current.outlived and wanted.made_before(current)
+    return current is not None and current.outlived and wanted.was_created_in_vault_before(current)
 
 
 def _binding_for_rollback(
@@ -688,7 +692,7 @@ def _hold_if_other_docker_secret_is_in_the_way(
     return None
 
 
-def _warning_if_template_is_replaced(
+def _warning_if_templated_secret_is_replaced(
     binding: Binding, version: SecretVersion | None, swarm: SwarmView
 ) -> str:
     """Return a warning if the service will get a plain file in place of a templated Docker secret.

@@ -11,7 +11,7 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.binding.operator_rollbacks import was_chosen_by_operator
+from bridge.decide.rollout.binding.operator_rollbacks import did_operator_roll_back_to_version
 from bridge.decide.services.files import ServiceFiles
 from bridge.decide.services.retired import is_retired, last_rollout_version_and_time
 from bridge.decide.versions.target import SecretTarget
@@ -48,7 +48,7 @@ def spec_damage_of(
         return SpecDamage.MISSING_FILE
     # No record shows that a recreated service had its file, or which of several files one had. If
     # it runs without, the configuration has only just added the file, and that is no repair.
-    if files.adds and has_failure_loop_to_report(service, context):
+    if files.adds and are_tasks_failing_repeatedly(service, context):
         return SpecDamage.MISSING_FILE
     return None
 
@@ -58,10 +58,10 @@ def _must_leave_retired_version(
 ) -> bool:
     if not is_retired(current, target):
         return False
-    if not was_chosen_by_operator(current, service, target, context.swarm):
+    if not did_operator_roll_back_to_version(current, service, target, context.swarm):
         return True
     # The version to which an operator went back is damage only if it is known not to work.
-    return current.id in target.ended or has_failure_loop_to_report(service, context)
+    return current.id in target.ended or are_tasks_failing_repeatedly(service, context)
 
 
 def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference]:
@@ -100,7 +100,7 @@ def removed_version_ids_still_referenced(target: SecretTarget, swarm: SwarmView)
                     yield ref.secret_id
 
 
-def has_failure_loop_to_report(service: Service, context: Context) -> bool:
+def are_tasks_failing_repeatedly(service: Service, context: Context) -> bool:
     """Return whether tasks fail again and again on a service's present spec."""
     return context.swarm.history_of(service).failure_loop_to_report(context.now) is not None
 

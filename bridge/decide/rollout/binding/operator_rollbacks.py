@@ -23,18 +23,16 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import CHOSEN
 
 
-def was_chosen_by_operator(
+def did_operator_roll_back_to_version(
     version: SecretVersion, service: Service, target: SecretTarget, swarm: SwarmView
 ) -> bool:
     """Return whether a service has a version because an operator rolled it back."""
-    return _is_labelled_as_chosen_by_operator(
-        version, service.id, swarm
-    ) or _spec_shows_manual_rollback(version, service, target)
+    return _has_operator_rollback_label(version, service.id, swarm) or _spec_shows_manual_rollback(
+        version, service, target
+    )
 
 
-def _is_labelled_as_chosen_by_operator(
-    version: SecretVersion, service_id: str, swarm: SwarmView
-) -> bool:
+def _has_operator_rollback_label(version: SecretVersion, service_id: str, swarm: SwarmView) -> bool:
     return CHOSEN + service_id in swarm.secret_by_id[version.id].labels
 
 
@@ -63,20 +61,20 @@ def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterato
                 or version.id in target.ended
             ):
                 continue
-            if is_retired(version, target) and not _is_labelled_as_chosen_by_operator(
+            if is_retired(version, target) and not _has_operator_rollback_label(
                 version, service.id, swarm
             ):
                 why = f"an operator rolled {service.name} back to it"
                 put = {CHOSEN + service.id: timestamp(context.now)}
                 yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
-        if drop := frozenset(_obsolete_labels(version, swarm)):
+        if drop := frozenset(_obsolete_operator_rollback_labels(version, swarm)):
             why = "a service that an operator rolled back to it has moved on"
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
-def _obsolete_labels(version: SecretVersion, swarm: SwarmView) -> Iterator[str]:
+def _obsolete_operator_rollback_labels(version: SecretVersion, swarm: SwarmView) -> Iterator[str]:
     for service_id in version.about:
-        if _is_labelled_as_chosen_by_operator(version, service_id, swarm):
+        if _has_operator_rollback_label(version, service_id, swarm):
             service = swarm.service_by_id.get(service_id)
             if service and version.id not in service.secret_ids:
                 yield CHOSEN + service_id

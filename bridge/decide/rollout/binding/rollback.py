@@ -95,7 +95,7 @@ class _RollbackInput:
 
         The rules for withheld versions use this to decide whether a rollback may go there.
         """
-        record = self.current.open_record(self.service_id)
+        record = self.current.open_rollout_record(self.service_id)
         was_baseline = record is not None and version.id in record.baseline_ids
         return replace(
             self.target.facts_of(version),
@@ -120,7 +120,7 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
     failure of the service, or an operator has rolled it back.
     """
     target = case.target
-    record = case.current.open_record(case.service_id)
+    record = case.current.open_rollout_record(case.service_id)
     if record is None or record.back or record.baseline_ids & target.ended:
         return None
     unusable = (version for version in target.mirrors if version.id in target.ended)
@@ -172,7 +172,7 @@ def _redirect_reference_if_secret_removed(
     return {**reference, "SecretID": file.id, "SecretName": file.name, VERSION_ID_KEY: version.id}
 
 
-def _baseline_if_missing_in_vault(case: _RollbackInput) -> References | None:
+def _baseline_if_vault_lacks_its_versions(case: _RollbackInput) -> References | None:
     """Return the baseline as the rollback target if Vault no longer has its versions; else None.
 
     That happens after a restore of Vault, or after the secret's path has changed. The baseline is
@@ -225,7 +225,7 @@ def _newest_allowed_version(case: _RollbackInput) -> SecretVersion | None:
     return case.target.version_for_service(case.service_id)
 
 
-def _good_version_if_service_was_blamed(case: _RollbackInput) -> SecretVersion | None:
+def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretVersion | None:
     """Return a good version that is set aside only because the service itself seemed at fault.
 
     Say that `api` fails on `db_v2`, and the bridge rolls it back to the good `db_v1`. Tasks fail
@@ -252,16 +252,16 @@ def _good_version_if_service_was_blamed(case: _RollbackInput) -> SecretVersion |
 _Rules = Iterable[Callable[[_RollbackInput], SecretVersion | References | None]]
 
 TARGET_RULES_WHEN_BLOCKED: _Rules = (
-    _baseline_if_missing_in_vault,
+    _baseline_if_vault_lacks_its_versions,
     _older_version_still_running,
     _baseline_version,
     _older_version_if_baseline_unusable,
     _usable_baseline,
 )
 TARGET_RULES_WHEN_QUARANTINED: _Rules = (
-    _baseline_if_missing_in_vault,
+    _baseline_if_vault_lacks_its_versions,
     _newest_allowed_version,
-    _good_version_if_service_was_blamed,
+    _good_version_quarantined_for_service_fault,
     _usable_baseline,
 )
 
@@ -289,7 +289,11 @@ def rollback_target(
         rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
         if rollback and not _restores_expiring_credential(rollback, case):
             return rollback
-    if mark is None or is_tried_alone(current, service.id) or _may_stay_or_roll_forward(case):
+    if (
+        mark is None
+        or is_suspect_being_tried_alone(current, service.id)
+        or _may_stay_or_roll_forward(case)
+    ):
         return None
     if rollback := _rollback_from_first_matching_rule(
         TARGET_RULES_WHEN_QUARANTINED, case, mark.why
@@ -366,7 +370,7 @@ def _may_stay_or_roll_forward(case: _RollbackInput) -> bool:
     return newer or newest == case.current
 
 
-def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
+def is_suspect_being_tried_alone(version: SecretVersion, service_id: str) -> bool:
     """Return whether the service is right now trying this suspect version, with no other change.
 
     A suspect gets only one such try, and any further update of the service would cut it short.
@@ -376,7 +380,7 @@ def is_tried_alone(version: SecretVersion, service_id: str) -> bool:
         mark
         and mark.by == QuarantineCause.SUSPECT
         and mark.tried
-        and version.open_record(service_id)
+        and version.open_rollout_record(service_id)
     )
 
 
@@ -386,9 +390,9 @@ def awaits_verdict_on_suspect(version: SecretVersion, service: Service) -> bool:
     It cannot once somebody else has changed the service's task template, because that change could
     be the cause of a failure too. A newer version then need not wait for the try to end.
     """
-    record = version.open_record(service.id)
+    record = version.open_rollout_record(service.id)
     is_intact = record is not None and service.matches_template_hash(record.frame)
-    return is_intact and is_tried_alone(version, service.id)
+    return is_intact and is_suspect_being_tried_alone(version, service.id)
 
 
 def no_rollback_target_message(
@@ -411,7 +415,7 @@ def steps_without_rollback_target(
 ) -> Steps:
     """Return the advice for a service that must leave its version, and has no rollback target."""
     remedies = USUAL_STEPS[Reason.NO_WAY_BACK]
-    if may_fail_on_any_version(service.id, target, current):
+    if may_service_itself_be_at_fault(service.id, target, current):
         # Another value would restart the other services, and end the same way.
         remedies = steps_to_fix_service_first(service.name)
     steps = (*steps_to_undo_rollback(target, service.id), *remedies)
@@ -420,7 +424,9 @@ def steps_without_rollback_target(
     return tuple(dict.fromkeys(steps))
 
 
-def may_fail_on_any_version(service_id: str, target: SecretTarget, version: SecretVersion) -> bool:
+def may_service_itself_be_at_fault(
+    service_id: str, target: SecretTarget, version: SecretVersion
+) -> bool:
     """Return whether the service failed on this version, but may itself be at fault.
 
     Another version would then probably fail too.
@@ -491,5 +497,6 @@ __getattr__ = retired_names(__name__)
 
 
 # Former names, which are released.
+is_tried_alone = is_suspect_being_tried_alone
 ids_of = referenced_version_ids
 no_target_message = no_rollback_target_message

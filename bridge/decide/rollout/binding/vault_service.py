@@ -56,7 +56,7 @@ def label_versions_that_sealed_vault(
             continue
         for binding in bindings.values():
             for version in binding.target.mirrors:
-                if service.id not in version.sealed and _is_version_being_tried(
+                if service.id not in version.sealed and _is_rolling_out_or_just_failed(
                     version, service, context
                 ):
                     why = f"Vault is sealed or unreachable since {service.name} was rolled to it"
@@ -104,7 +104,9 @@ def _is_vault_unreachable(binding: Binding, context: Context) -> bool:
     return isinstance(answer, Unreadable) and answer.reason == Reason.VAULT_UNREACHABLE
 
 
-def _is_version_being_tried(version: SecretVersion, service: Service, context: Context) -> bool:
+def _is_rolling_out_or_just_failed(
+    version: SecretVersion, service: Service, context: Context
+) -> bool:
     if version.is_gone:
         return False  # there is no Docker secret to label
     if failure := version.failed_or_blocked_at(service.id):

@@ -35,8 +35,8 @@ from bridge.model.stored.marks import (
     BlockedRollout,
     Quarantine,
     QuarantineCause,
+    RetriesWithoutVerdict,
     RollRecord,
-    UndecidedTries,
     quarantine_label_name,
 )
 from bridge.model.stored.secret_version import SecretVersion
@@ -63,7 +63,9 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_blocked_rollout(rollout)
-    run = usual_run_seconds(service, rollout.context, measure=_has_only_trusted_versions(rollout))
+    run = usual_run_seconds(
+        service, rollout.context, measure=_are_all_secrets_assumed_to_work(rollout)
+    )
     uptime = 0 if run else longest_known_uptime(service, rollout.context)
     for binding in rollout.ready:
         version = binding.wanted
@@ -73,7 +75,7 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
-        if latest and is_retry_of_blocked_rollout(binding):
+        if latest and is_retry_after_failed_task_start(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
             retry = replace(mark, at=at, seen="", back=False, again=True)
@@ -85,18 +87,18 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
                 at,
                 why,
                 tried=True,
-                tries=_retries_including_this_update(rollout, binding, version),
+                tries=_retry_counts_including_this_update(rollout, binding, version),
             )
             put[quarantine_label_name(service.id)] = suspect.write()
-        written = version.open_record(service.id)
+        written = version.open_rollout_record(service.id)
         if binding.alone or not written or replace(written, at=at, uptime=record.uptime) != record:
             why = f"{service.name} is about to be rolled to it"
             yield Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put)
 
 
-def _retries_including_this_update(
+def _retry_counts_including_this_update(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion
-) -> UndecidedTries | None:
+) -> RetriesWithoutVerdict | None:
     """Return the service's retry counts for a version whose failure led to no verdict.
 
     If the next update is such a retry, the counts include it. Otherwise they are returned as
@@ -106,7 +108,7 @@ def _retries_including_this_update(
     tries = version.retry_record_for(service.id)
     if tries is None or not is_retry_without_verdict(binding):
         return tries
-    return UndecidedTries(
+    return RetriesWithoutVerdict(
         frame=service.frame,
         at=timestamp(rollout.context.now),
         count=highest_retry_count(rollout) + 1,
@@ -115,7 +117,7 @@ def _retries_including_this_update(
     )
 
 
-def is_retry_of_blocked_rollout(binding: Binding) -> bool:
+def is_retry_after_failed_task_start(binding: Binding) -> bool:
     """Return whether a change counts as a retry after the service's new tasks could not start.
 
     Such a retry waits for a backoff. Nearly every change counts, whatever its secret. A rollback
@@ -159,7 +161,11 @@ def _new_rollout_record(
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _rollout_record_if_unproven(rollout, binding.current)
     inherited = None
-    if replaced and binding.current and _is_baseline_inherited(replaced, binding.current):
+    if (
+        replaced
+        and binding.current
+        and _should_next_rollout_keep_baseline(replaced, binding.current)
+    ):
         inherited = replaced.before
     record = RollRecord(
         before=(),
@@ -191,7 +197,7 @@ def _new_rollout_record(
     )
 
 
-def _is_baseline_inherited(record: RollRecord, version: SecretVersion) -> bool:
+def _should_next_rollout_keep_baseline(record: RollRecord, version: SecretVersion) -> bool:
     """Return whether the next rollout keeps the baseline of the unproven ``version`` it replaces.
 
     Say that a service went from v1 to v2, and gets v3 before it has proved v2. True means that a
@@ -214,7 +220,7 @@ def _is_already_failing_before_update(
     A failure after the update is then no evidence against the version.
     """
     service, history, context = rollout.service, rollout.history, rollout.context
-    interrupted = version.open_record(service.id)
+    interrupted = version.open_rollout_record(service.id)
     if interrupted and interrupted.unhealthy and (rollout.cut_short or history.is_down()):
         return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
@@ -234,7 +240,7 @@ def _is_already_failing_before_update(
     return not (binding.on_alias and tasks_with_unexpected_exits(service, version, context))
 
 
-def _has_only_trusted_versions(rollout: ServiceRollout) -> bool:
+def _are_all_secrets_assumed_to_work(rollout: ServiceRollout) -> bool:
     """Return whether all of the service's secrets can be assumed to work.
 
     They can if the service has no open rollout, no due rollback, no invalid credential and no
@@ -253,7 +259,7 @@ def _restores_version_taken_from_service(binding: Binding, version: SecretVersio
     service_id = binding.service.id
     if binding.current == version or version.pending_request_for(service_id):
         return False
-    record = version.open_record(service_id)
+    record = version.open_rollout_record(service_id)
     had_version = version.finished_rollout_to(
         service_id
     ) and not version.record_if_no_task_ran_and_not_good(service_id)
@@ -337,13 +343,15 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
             )
 
 
-def record_that_deploys_interrupt_starts(rollout: ServiceRollout, version: SecretVersion) -> None:
+def record_that_deploys_replace_starting_tasks(
+    rollout: ServiceRollout, version: SecretVersion
+) -> None:
     """Note in the rollout record that deploys keep replacing the new tasks before they are up.
 
     Only the leading bridge watches the tasks for long enough to see that. The note lets the
     `status` command report it too.
     """
-    record = version.open_record(rollout.service.id)
+    record = version.open_rollout_record(rollout.service.id)
     if record and not record.starts_in_vain:
         put = {ROLL + rollout.service.id: replace(record, starts_in_vain=True).write()}
         why = f"deploys replace the tasks of {rollout.service.name} before they are up on it"
@@ -386,13 +394,15 @@ def quarantine(
     if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement_credential(
         version, rollout
     ):
-        tries = version.retry_record_for(service.id) or UndecidedTries(frame=service.frame, at=at)
+        tries = version.retry_record_for(service.id) or RetriesWithoutVerdict(
+            frame=service.frame, at=at
+        )
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
     put = {quarantine_label_name("" if everywhere else service.id): mark.write()}
     why = f"set aside for {'all services' if everywhere else service.name}: {why}"
     drop: frozenset[str] = frozenset()
-    if version.is_retried_despite(mark) and "" in version.failed_services:
+    if version.is_retried_despite(mark) and "" in version.failed_service_ids:
         drop = frozenset({quarantine_label_name()})  # `on_failure: all` applies to a verdict
     rollout.notes.append(
         Annotate.for_version(
@@ -512,7 +522,7 @@ def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
 
 def was_file_field_update_reverted(version: SecretVersion, service: Service) -> bool:
     """Return whether an update that changed only file fields was rolled back."""
-    record = version.open_record(service.id)
+    record = version.open_rollout_record(service.id)
     if record is None or record.baseline_ids != {version.id}:
         return False
     return service.update in ROLLED_BACK and SecretChange(
@@ -576,7 +586,7 @@ def _needs_rollout_record(service: Service, version: SecretVersion, target: Secr
     if service.torn or version.id in service.secret_ids:
         return True
     is_open = any(
-        v.open_record(service.id) for v in target.all_versions if v.id in service.secret_ids
+        v.open_rollout_record(service.id) for v in target.all_versions if v.id in service.secret_ids
     )
     wanted = target.suspect_version_to_try(service.id) or target.version_for_service(service.id)
     return wanted == version or (is_open and version.id in (service.previous or ()))
@@ -610,7 +620,7 @@ def _needs_blocked_label(service: Service, version: SecretVersion, target: Secre
         return True  # an inconsistent read proves nothing
     newer = [other for other in target.mirrors if version.order < other.order]
     for other in (version, *newer):
-        if other.id in service.secret_ids and not other.open_record(service.id):
+        if other.id in service.secret_ids and not other.open_rollout_record(service.id):
             return False  # the service has baked on this version, or on a newer one
     return not any(service.id in other.blocks for other in newer)
 

@@ -24,7 +24,7 @@ from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import QuarantineCause, UndecidedTries
+from bridge.model.stored.marks import QuarantineCause, RetriesWithoutVerdict
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
 from bridge.model.text.times import parse_seconds, timestamp
@@ -47,7 +47,7 @@ STEPS_WITHOUT_VERDICT: Steps = (
 
 def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the advice for a service that fails both on the version and on the former one."""
-    release_steps = steps_for_broken_release(rollout, version)
+    release_steps = steps_if_deploy_may_have_broken_service(rollout, version)
     if not release_steps:
         return STEPS_WITHOUT_VERDICT
     # The service was down before the version came, so no try helps until it is fixed.
@@ -55,7 +55,9 @@ def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersio
     return *release_steps, inspect, read_log, replace(next_try, then=True), wait
 
 
-def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) -> Steps:
+def steps_if_deploy_may_have_broken_service(
+    rollout: ServiceRollout, version: SecretVersion
+) -> Steps:
     """Return the advice to deploy the former image and settings, if a deploy may be the cause.
 
     That is so if the service was already down before it got the version. Return no steps if it was
@@ -67,12 +69,12 @@ def steps_for_broken_release(rollout: ServiceRollout, version: SecretVersion) ->
     return (Step("deploy the former release", when=when),)
 
 
-def steps_to_restart(rollout: ServiceRollout) -> Steps:
+def steps_to_restart_if_swarm_gave_up(rollout: ServiceRollout) -> Steps:
     """Return the advice to force a restart if Swarm has stopped restarting the service's tasks.
 
     Otherwise return no steps.
     """
-    if not rollout.history.has_swarm_given_up():
+    if not rollout.history.has_swarm_stopped_restarting():
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
     command = Shell(("docker", "service", "update", "--force", rollout.service.name))
@@ -132,20 +134,22 @@ def hold_retries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
         )
         if binding.wanted and not is_due:
             steps = steps_when_both_versions_fail(rollout, binding.wanted)
-            until = _next_try_at(rollout, binding)
-            message = f"it has failed on both versions. {next_try_message(rollout, binding)}"
+            until = _next_retry_expected_at(rollout, binding)
+            message = f"it has failed on both versions. {next_retry_message(rollout, binding)}"
             yield binding.make_hold(Reason.TRIED_ALONE, message, until=until, steps=steps)
 
 
 def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> bool:
-    is_spent = binding.wanted is not None and has_no_tries_left(binding.wanted, rollout)
+    is_spent = binding.wanted is not None and has_used_up_retries_on_healthy_service(
+        binding.wanted, rollout
+    )
     if is_spent or not rollout.has_stayed_up:
         return False
     # With `start-first` the old tasks have stayed up all along, which shows nothing new.
-    return rollout.context.now >= _earliest_next_try(rollout, binding)
+    return rollout.context.now >= _retry_backoff_ends_at(rollout, binding)
 
 
-def has_no_tries_left(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def has_used_up_retries_on_healthy_service(version: SecretVersion, rollout: ServiceRollout) -> bool:
     """Return whether a failed version has used up its retries on the service while that is up.
 
     There are ``MAX_TRIES_ON_HEALTHY_SERVICE`` of them. There are none if the former version failed
@@ -164,7 +168,7 @@ def _retries_due_during_outage(
     tries A and B together, the next A alone, the next B alone, and then the sequence repeats.
     """
     now = rollout.context.now
-    if not repairs or now < _earliest_next_try(rollout, repairs[0]):
+    if not repairs or now < _retry_backoff_ends_at(rollout, repairs[0]):
         return ()
     if any(
         not (binding.alone or _was_rollback_undone_since_last_retry(rollout, binding))
@@ -200,10 +204,10 @@ def _was_rollback_undone_since_last_retry(rollout: ServiceRollout, binding: Bind
     if not (binding.swap and swarm_undid_rollback(binding)):
         return False
     sent_times = rollout.context.memory.rolls.get((rollout.service.id, binding.swap.to_id), ())
-    return any(sent_at > _latest_try_at(rollout) for sent_at in sent_times)
+    return any(sent_at > _latest_retry_started_at(rollout) for sent_at in sent_times)
 
 
-def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[UndecidedTries]:
+def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[RetriesWithoutVerdict]:
     for binding in rollout.bindings.values():
         if (
             binding.alone
@@ -218,44 +222,44 @@ def highest_retry_count(rollout: ServiceRollout) -> int:
     return max((tries.count for tries in _retry_records_of_service(rollout)), default=0)
 
 
-def _latest_try_at(rollout: ServiceRollout) -> float:
+def _latest_retry_started_at(rollout: ServiceRollout) -> float:
     return max(
         (parse_seconds(tries.at) for tries in _retry_records_of_service(rollout)), default=0.0
     )
 
 
-def _earliest_next_try(rollout: ServiceRollout, binding: Binding) -> float:
-    latest = _latest_try_at(rollout)
+def _retry_backoff_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
+    latest = _latest_retry_started_at(rollout)
     if latest > rollout.context.now + MAX_TRY_DELAY:
         return 0.0  # a clock was set back
     if not binding.may_end_outage:
-        return latest + rollout.history.seconds_until_task_is_steady
+        return latest + rollout.history.seconds_to_count_as_staying_up
     count = highest_retry_count(rollout)
     if count <= TRIES_BEFORE_BACKOFF:
         return latest + (SHORT_TRY_DELAY if count else FIRST_TRY_DELAY)
     return latest + backoff_delay(count - TRIES_BEFORE_BACKOFF, 2 * SHORT_TRY_DELAY, MAX_TRY_DELAY)
 
 
-def _next_try_at(rollout: ServiceRollout, binding: Binding) -> float | None:
+def _next_retry_expected_at(rollout: ServiceRollout, binding: Binding) -> float | None:
     """Return when the service will next retry a failed version, if its tasks stay as they are.
 
     Return None if that time has passed, or if missing tasks must come up first.
     """
-    at = _earliest_next_try(rollout, binding)
+    at = _retry_backoff_ends_at(rollout, binding)
     starts = [task.seen for task in rollout.observed.tasks if task.running]
     if not binding.may_end_outage:
         if len(starts) < rollout.service.desired_tasks:
             return None
-        at = max(at, max(starts, default=0.0) + rollout.history.seconds_until_task_is_steady)
+        at = max(at, max(starts, default=0.0) + rollout.history.seconds_to_count_as_staying_up)
     return at if at > rollout.context.now else None
 
 
-def next_try_message(rollout: ServiceRollout, binding: Binding) -> str:
+def next_retry_message(rollout: ServiceRollout, binding: Binding) -> str:
     """Return the message that says when a version that failed without a verdict is retried."""
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
-    at = _next_try_at(rollout, binding)
-    when = f"once all tasks have stayed up for {rollout.history.seconds_until_task_is_steady:g} s"
+    at = _next_retry_expected_at(rollout, binding)
+    when = f"once all tasks have stayed up for {rollout.history.seconds_to_count_as_staying_up:g} s"
     if binding.may_end_outage and at:
         when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
     elif binding.may_end_outage:
@@ -275,12 +279,12 @@ def swarm_undid_rollback(binding: Binding) -> bool:
     service_id, current, wanted = binding.service.id, binding.current, binding.wanted
     if not (binding.is_rollback and current and wanted):
         return False
-    return current.has_a_try_left(service_id) and wanted.is_quarantined_for(
+    return current.will_be_retried_on(service_id) and wanted.is_quarantined_for(
         service_id, QuarantineCause.SERVICE
     )
 
 
-def is_retried_while_rollback_is_due(rollout: ServiceRollout, binding: Binding) -> bool:
+def is_failed_version_retried_before_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether new tasks are trying a failed version again before it is rolled back.
 
     This concerns a version whose failure has no verdict yet, and happens in two ways. Swarm may
@@ -291,7 +295,7 @@ def is_retried_while_rollback_is_due(rollout: ServiceRollout, binding: Binding) 
     if swarm_undid_rollback(binding):
         return True
     service_id, current = binding.service.id, binding.current
-    if not (binding.is_rollback and current and current.has_a_try_left(service_id)):
+    if not (binding.is_rollback and current and current.will_be_retried_on(service_id)):
         return False
     # Another secret's version has reached the failing service since, and may be the cure.
     tries = current.retry_record_for(service_id)
@@ -304,7 +308,9 @@ def is_retried_while_rollback_is_due(rollout: ServiceRollout, binding: Binding) 
     return False
 
 
-def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_rollback_until_another_task_fails(
+    rollout: ServiceRollout, binding: Binding
+) -> Hold | None:
     """Hold a rollback while new tasks give the failed version another try.
 
     The hold ends when another task fails.
@@ -313,7 +319,7 @@ def hold_rollback_until_next_failure(rollout: ServiceRollout, binding: Binding) 
     if not (binding.is_rollback and current and wanted and current.retry_record_for(service.id)):
         return None
     by_deploy = binding.on_alias and current.awaits_retry_for_verdict(service.id)
-    if not (is_retried_while_rollback_is_due(rollout, binding) or by_deploy):
+    if not (is_failed_version_retried_before_rollback(rollout, binding) or by_deploy):
         return None
     now = rollout.context.now
     if rollout.history.is_failing_slot_awaiting_next_task(now) or rollout.observed.refuted:
@@ -361,7 +367,7 @@ def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | Non
         is_open = (
             tries
             and service.matches_template_hash(tries.frame)
-            and version.has_a_try_left(service.id)
+            and version.will_be_retried_on(service.id)
         )
         if (is_open or is_rolled_back) and service.woken != token and rollout.has_stayed_up:
             return WakeUpdater(

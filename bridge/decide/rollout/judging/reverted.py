@@ -15,7 +15,7 @@ from bridge.decide.rollout.judging.verdict import FailedUpdate, judge_failed_upd
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import did_exit_with_0_stop_update
 from bridge.decide.services.observed import is_bridge_service
-from bridge.decide.services.progress import last_error
+from bridge.decide.services.progress import latest_task_error
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     has_baked_between_deploys,
@@ -62,7 +62,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
         return
     ids = frozenset(change.version.id for change in changes)
     why = f"Swarm rolled the service back ({service.update_message})"
-    if error := last_error(tasks, ids, service):
+    if error := latest_task_error(tasks, ids, service):
         why += f"; a task reported: {error}"
     start_error = start_error_behind_rollback(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
@@ -72,7 +72,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
         # no task has failed, and Swarm would roll any version back
         start_error = EXIT_WITHIN_MONITOR_MESSAGE
     if not start_error:
-        changes += _changes_awaiting_valid_credential(rollout, changes)
+        changes += _changes_to_judge_with_reverted_credential(rollout, changes)
     judge_failed_update(
         FailedUpdate(
             rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run
@@ -80,7 +80,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     )
 
 
-def _changes_awaiting_valid_credential(
+def _changes_to_judge_with_reverted_credential(
     rollout: ServiceRollout, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
     """Return the open rollouts that must be judged along with those that Swarm has rolled back.
@@ -128,7 +128,7 @@ def judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
     if failed:
         # Deploys may come too often for Swarm's verdict, or erase it.
         failed_ids = frozenset(change.version.id for change in failed)
-        error = last_error(failed_tasks, failed_ids, rollout.service)
+        error = latest_task_error(failed_tasks, failed_ids, rollout.service)
         why = f"its tasks failed between deploys; a task reported: {error}"
         judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
 
@@ -176,7 +176,7 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
     service, version, context = rollout.service, change.version, rollout.context
     has_baked = has_baked_between_deploys(service, version, context)
     if can_be_proved_only_via_alias(service, version, context):
-        if version.has_a_try_left(service.id):
+        if version.will_be_retried_on(service.id):
             why = f"deploys cut each try on {service.name} short, so it is tried through the alias"
             records.lift_quarantine(rollout, version, why)
             rollout.reverted.add(change.secret)
@@ -197,7 +197,7 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
             "its tasks stayed up on it between deploys",
         )
         return
-    if version.has_a_try_left(service.id):
+    if version.will_be_retried_on(service.id):
         return  # without its record, a suspect would count as having had its one try
     if change.was_unhealthy and not rollout.has_stayed_up:
         return  # only the record still shows that the service failed before this version
@@ -224,8 +224,8 @@ def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozense
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
     left = [c.version for c in _changes_no_longer_in_spec(rollout) if not c.record.repairs]
-    for version in (*left, *_versions_deployed_after_adoption(rollout)):
-        if _is_rejected_by_operator(rollout, version, previous):
+    for version in (*left, *_versions_possibly_deployed_after_adoption(rollout)):
+        if _does_manual_rollback_reject_version(rollout, version, previous):
             binding = rollout.bindings[version.secret]
             why = "an operator rolled the service back"
             records.quarantine(rollout, version, QuarantineCause.OPERATOR, why)
@@ -235,7 +235,7 @@ def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozense
             rollout.reverted.add(version.secret)
 
 
-def _versions_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
+def _versions_possibly_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
     """Return the versions that a deploy may have given the service before it was rolled back.
 
     A deploy leaves no rollout record, so these are guesses, which the caller checks against the
@@ -255,7 +255,7 @@ def _versions_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVer
     return versions
 
 
-def _is_rejected_by_operator(
+def _does_manual_rollback_reject_version(
     rollout: ServiceRollout, version: SecretVersion, previous: frozenset[str]
 ) -> bool:
     """Return whether an operator's `docker service rollback` counts as rejecting the version.

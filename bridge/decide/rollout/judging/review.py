@@ -37,19 +37,19 @@ def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
             if version == binding.current:
                 break
             mark = version.quarantine_for(service.id)
-            if mark is None or not _is_verdict_reviewable(mark, version, rollout):
+            if mark is None or not _can_verdict_still_change(mark, version, rollout):
                 continue
             if mark.is_undecided:
                 _finalise_quarantine_after_last_retry(rollout, binding, version, mark)
             elif (
                 mark.by == QuarantineCause.FAILURE
                 or mark.tried
-                or _blames_service_on_good_version(version, mark)
+                or _is_good_but_quarantined_for_service_fault(version, mark)
             ):
                 _finalise_or_withdraw_verdict(rollout, binding, version, mark, phase)
 
 
-def _is_verdict_reviewable(
+def _can_verdict_still_change(
     mark: Quarantine, version: SecretVersion, rollout: ServiceRollout
 ) -> bool:
     if mark.by not in FAILURE_CAUSES or mark.is_final:
@@ -64,7 +64,7 @@ def _is_verdict_reviewable(
     return any(rollout.history.tasks_with_outcome(CRASH_OUTCOMES, having=[version.id]))
 
 
-def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) -> bool:
+def _is_good_but_quarantined_for_service_fault(version: SecretVersion, mark: Quarantine) -> bool:
     """Return whether a good version is quarantined because the service itself seemed at fault.
 
     That happens when Swarm rolls back an update to a good version. ``mark`` is the quarantine. Like
@@ -77,7 +77,11 @@ def _blames_service_on_good_version(version: SecretVersion, mark: Quarantine) ->
 def _finalise_quarantine_after_last_retry(
     rollout: ServiceRollout, binding: Binding, version: SecretVersion, mark: Quarantine
 ) -> None:
-    if binding.alone and recovery.has_no_tries_left(version, rollout) and rollout.has_stayed_up:
+    if (
+        binding.alone
+        and recovery.has_used_up_retries_on_healthy_service(version, rollout)
+        and rollout.has_stayed_up
+    ):
         why = f"{mark.why}; no try has given a verdict, and only `retry` starts another"
         is_late = mark.tries and mark.tries.is_late
         by = (
@@ -97,9 +101,11 @@ def _finalise_or_withdraw_verdict(
 ) -> None:
     is_refuted = _rollback_has_failed(rollout, binding, phase)
     # No tries are stored for a generation that gets a successor, nor by releases up to 0.5.0.
-    may_be_tried = mark.tries is not None or _blames_service_on_good_version(version, mark)
+    may_be_tried = mark.tries is not None or _is_good_but_quarantined_for_service_fault(
+        version, mark
+    )
     if may_be_tried:
-        later = _tasks_since_failure(version, mark, rollout)
+        later = _tasks_created_since_version_failed(version, mark, rollout)
         if rollout.have_tasks_stayed_up(later):
             records.make_quarantine_final(rollout, version, mark)
             return
@@ -132,7 +138,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
         return False
     # A rollback may begin with another slot than the one that Swarm has given up on.
     is_starting = any(task.live and not task.should_stop for task in tasks)
-    if history.is_down() and history.has_swarm_given_up() and not is_starting:
+    if history.is_down() and history.has_swarm_stopped_restarting() and not is_starting:
         return True  # no later task will ever show it
     releases = {task.release for task in history.tasks if not task.should_stop}
     return any(
@@ -141,7 +147,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
     )
 
 
-def _tasks_since_failure(
+def _tasks_created_since_version_failed(
     version: SecretVersion, mark: Quarantine, rollout: ServiceRollout
 ) -> list[Task]:
     """Return the tasks that were created after the version failed, and run without it.
@@ -194,13 +200,15 @@ def cancel_rollback(rollout: ServiceRollout) -> None:
     """
     service = rollout.service
     for version in rollout.versions:
-        is_new = version.has_a_try_left(service.id) and version.came_without_rollout(service.id)
-        is_being_tried = recovery.is_retried_while_rollback_is_due(
+        is_new = version.will_be_retried_on(service.id) and version.is_untested_by_rollout_to(
+            service.id
+        )
+        is_being_tried = recovery.is_failed_version_retried_before_rollback(
             rollout, rollout.bindings[version.secret]
         )
         if not (is_new or is_being_tried or version.awaits_retry_for_verdict(service.id)):
             continue
-        if record := version.open_record(service.id):
+        if record := version.open_rollout_record(service.id):
             records.close_rollout_record(rollout, SecretChange(version, record))
         else:
             why = f"{service.name} has stayed up on it after all"

@@ -25,7 +25,7 @@ from enum import Enum, auto
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
-from bridge.decide.rollout.judging.recovery import steps_to_restart
+from bridge.decide.rollout.judging.recovery import steps_to_restart_if_swarm_gave_up
 from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.hung import did_lost_node_stop_update
@@ -96,11 +96,11 @@ def _was_task_template_changed_by_others(failure: FailedUpdate, _: SecretVersion
     )
 
 
-def _had_other_invalid_credential(failure: FailedUpdate, version: SecretVersion) -> bool:
-    return _other_invalid_credential(failure, version) is not None
+def _had_invalid_credential_of_other_secret(failure: FailedUpdate, version: SecretVersion) -> bool:
+    return _invalid_credential_of_other_secret(failure, version) is not None
 
 
-def _other_invalid_credential(
+def _invalid_credential_of_other_secret(
     failure: FailedUpdate, version: SecretVersion
 ) -> SecretVersion | None:
     """Return a credential that the failed tasks had and that may be invalid; None without one.
@@ -136,7 +136,7 @@ def _is_proven_but_reverted_with_candidate(failure: FailedUpdate, version: Secre
     return (
         failure.reverted
         and _is_version_proven(failure, version)
-        and _had_other_candidate(failure, version)
+        and _did_update_bring_another_candidate(failure, version)
     )
 
 
@@ -155,8 +155,10 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     if mark and (mark.tried or mark.by != QuarantineCause.SUSPECT):
         return False  # a version gets one try alone, and no more (I11)
     versions = rollout.bindings[version.secret].target.mirrors
-    never_baked = any(v.open_record(service_id) for v in versions if v.order < version.order)
-    failed_before = _was_unhealthy_before(failure, version) or crashed_before_update(
+    never_baked = any(
+        v.open_rollout_record(service_id) for v in versions if v.order < version.order
+    )
+    failed_before = _was_service_unhealthy_before_update(failure, version) or crashed_before_update(
         rollout, failure.changes
     )
     if not (never_baked or failed_before):
@@ -174,7 +176,7 @@ def _other_secret_needs_update(rollout: ServiceRollout, version: SecretVersion) 
     return False
 
 
-def _was_unhealthy_before(failure: FailedUpdate, _: SecretVersion) -> bool:
+def _was_service_unhealthy_before_update(failure: FailedUpdate, _: SecretVersion) -> bool:
     return any(change.record.unhealthy for change in failure.changes)
 
 
@@ -200,12 +202,12 @@ def _credential_may_be_invalid(binding: Binding) -> bool:
     return binding.has_invalid_credential or binding.credential_may_be_lost
 
 
-def _was_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
+def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
     mark = version.asides.get(failure.rollout.service.id)
     return mark is not None and mark.tried
 
 
-def _had_other_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
+def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     others = (change.version for change in failure.changes if change.version.id != version.id)
     return not all(_is_version_proven(failure, other) for other in others)
 
@@ -216,7 +218,7 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
     for other in failure.rollout.versions:
         if other.id == version.id:
             continue
-        record = other.open_record(service_id)
+        record = other.open_rollout_record(service_id)
         if service_id in other.asides:
             return True  # it is quarantined for this service
         if record and record.back:
@@ -234,13 +236,13 @@ VERDICT_RULES: Sequence[
     (_was_node_lost, BlamelessVerdict.NODE_LOST),
     (_did_task_never_start, BlamelessVerdict.NEVER_STARTED),
     (_was_task_template_changed_by_others, BlamelessVerdict.TEMPLATE_CHANGED),
-    (_had_other_invalid_credential, BlamelessVerdict.LOCKED_OUT),
+    (_had_invalid_credential_of_other_secret, BlamelessVerdict.LOCKED_OUT),
     (_is_proven_but_reverted_with_candidate, BlamelessVerdict.BYSTANDER),
     (_is_version_proven, BlamelessVerdict.PROVEN),
     (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
-    (_was_unhealthy_before, QuarantineCause.SERVICE),
-    (_was_tried_alone, QuarantineCause.FAILURE),
-    (_had_other_candidate, QuarantineCause.SUSPECT),
+    (_was_service_unhealthy_before_update, QuarantineCause.SERVICE),
+    (_was_suspect_tried_alone, QuarantineCause.FAILURE),
+    (_did_update_bring_another_candidate, QuarantineCause.SUSPECT),
     (_other_version_in_spec_may_be_cause, QuarantineCause.SUSPECT),
 )
 
@@ -293,7 +295,7 @@ def judge_failed_update(failure: FailedUpdate) -> None:
             case BlamelessVerdict.PROVEN:
                 _blame_service(failure, change)
             case _:
-                _quarantine(failure, version, outcome)
+                _report_and_quarantine_version(failure, version, outcome)
 
 
 def _defer_verdict_until_credential_works(failure: FailedUpdate, version: SecretVersion) -> None:
@@ -301,7 +303,7 @@ def _defer_verdict_until_credential_works(failure: FailedUpdate, version: Secret
 
     ``version`` is judged once the service has a working credential for that other secret.
     """
-    rollout, credential = failure.rollout, _other_invalid_credential(failure, version)
+    rollout, credential = failure.rollout, _invalid_credential_of_other_secret(failure, version)
     assert credential  # noqa: S101 - its rule has matched
     message = (
         f"{failure.why}; that says nothing about {version.docker_name} while the credential of"
@@ -323,9 +325,11 @@ def _defer_verdict_until_credential_works(failure: FailedUpdate, version: Secret
         records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, message)
 
 
-def _quarantine(failure: FailedUpdate, version: SecretVersion, by: QuarantineCause) -> None:
+def _report_and_quarantine_version(
+    failure: FailedUpdate, version: SecretVersion, by: QuarantineCause
+) -> None:
     rollout, why = failure.rollout, failure.why
-    if _was_unhealthy_before(failure, version):
+    if _was_service_unhealthy_before_update(failure, version):
         why += "; the service was unhealthy before"
     rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
     everywhere = rollout.context.rollout.all_go_back and by == QuarantineCause.FAILURE
@@ -354,7 +358,7 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     if failure.reverted:
         # Without a mark the version would be rolled out again.
         is_newest = version in rollout.bindings[version.secret].target.mirrors[:1]
-        undecided = is_newest and _was_unhealthy_before(failure, version)
+        undecided = is_newest and _was_service_unhealthy_before_update(failure, version)
         records.quarantine(
             rollout, version, QuarantineCause.SERVICE, failure.why, undecided=undecided
         )
@@ -366,17 +370,17 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
             f"; they are the first ones of {service.name} on {version.docker_name}, which works on"
             " others"
         )
-    steps = steps_to_restart(rollout)
+    steps = steps_to_restart_if_swarm_gave_up(rollout)
     rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, steps)
     former = rollout.bindings[version.secret].target.version_before_rollback(service.id)
     if former and version.order < former.order:
         # An operator's rollback led here. The mark lets the service return to its former version.
         records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
-    elif _was_left_on_older_good_version(rollout, change):
+    elif _did_version_become_good_without_service(rollout, change):
         records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
 
 
-def _was_left_on_older_good_version(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _did_version_become_good_without_service(rollout: ServiceRollout, change: SecretChange) -> bool:
     """Return whether the version became good while this service stayed on an older good one.
 
     That happens if no node could take the service's tasks, for example. The older version was then

@@ -166,7 +166,7 @@ def report_swarm_gave_up(rollout: ServiceRollout) -> None:
     if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
         return
     progress = rollout.observed.progress
-    if progress.good and rollout.history.has_swarm_given_up():
+    if progress.good and rollout.history.has_swarm_stopped_restarting():
         _report_unhealthy(rollout, progress.text_with_error)
 
 
@@ -242,7 +242,7 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
     Its other secrets only get a warning.
     """
     versions, reason = rollout.versions, Reason.SERVICE_UNHEALTHY
-    steps = steps or recovery.steps_to_restart(rollout)
+    steps = steps or recovery.steps_to_restart_if_swarm_gave_up(rollout)
     last = _secrets_rolled_last(rollout)
     hint = ""
     if len(last) < len(versions):
@@ -333,24 +333,24 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         return
     newest = target.mirrors[0]
     if binding.current == newest and not binding.swap:
-        _report_failed_rollback(rollout, binding)
+        _report_failed_operator_rollback(rollout, binding)
         return
     message = f"{newest.docker_name} is set aside: {mark.why}"
     if mark.by == QuarantineCause.OPERATOR:
-        _report_operators_rollback(rollout, binding, mark, message)
+        _report_quarantine_set_by_operator(rollout, binding, mark, message)
         return
     if mark.by in FAILURE_CAUSES:
-        message = _failure_message(rollout, binding, newest, mark.why)
+        message = _describe_failed_version(rollout, binding, newest, mark.why)
     has_failed_here = mark.by in FAILURE_CAUSES and service.id in newest.asides
     has_recovered = has_failed_here and _has_recovered_from_failed_version(rollout, binding, newest)
-    is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_services
+    is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_service_ids
     steps = steps_to_retry_secrets_together(rollout, binding.name)
     if is_undecided:
-        message = f"{message.removesuffix('.')}. {recovery.next_try_message(rollout, binding)}."
+        message = f"{message.removesuffix('.')}. {recovery.next_retry_message(rollout, binding)}."
         steps = recovery.steps_when_both_versions_fail(rollout, newest)
     elif mark.by == QuarantineCause.SERVICE:
         steps = (
-            *recovery.steps_for_broken_release(rollout, newest),
+            *recovery.steps_if_deploy_may_have_broken_service(rollout, newest),
             *USUAL_STEPS[Reason.SERVICE_UNHEALTHY],
             RETRY,
         )
@@ -368,26 +368,26 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     rollout.add_finding(finding)
 
 
-def _report_operators_rollback(
+def _report_quarantine_set_by_operator(
     rollout: ServiceRollout, binding: Binding, mark: Quarantine, message: str
 ) -> None:
     failure = rollout.top_failure_for_secret(binding.name)
     steps = advice_for_adoption_quarantine(binding.target, mark)
     if steps:
-        message = _adoption_message(binding, mark)
+        message = _version_kept_after_adoption_message(binding, mark)
         if failure is None:
             message += ". That is normal after moving in, and ends with the next rotation"
-    elif binding.current and binding.current.declared_unused:
+    elif binding.current and binding.current.declared_unused_at:
         former = binding.current.docker_name
         message += f". {former} had been declared unused, so its value may be revoked already"
-        steps = _steps_to_leave_unused_version(binding, former)
+        steps = _steps_after_rollback_to_unused_version(binding, former)
     hold = binding.make_hold(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
     if rollout.service.torn:
         return  # `rollback --wait` would take the finding for success, and the tasks are unknown
     rollout.add_finding(hold.as_finding(Rank.SET_ASIDE))
     if failure is None:
-        _report_failed_rollback(rollout, binding)
+        _report_failed_operator_rollback(rollout, binding)
     elif failure.reason == Reason.SERVICE_UNHEALTHY:
         text = f"{failure.message}; {message}"
         steps = (
@@ -398,7 +398,7 @@ def _report_operators_rollback(
         rollout.report(binding.name, State.DEGRADED, failure.reason, text, steps, rank=rank)
 
 
-def _adoption_message(binding: Binding, mark: Quarantine) -> str:
+def _version_kept_after_adoption_message(binding: Binding, mark: Quarantine) -> str:
     """Return the message that says which older version a service still uses after an adoption.
 
     The version's name is read from the service's spec, and not from the quarantine ``mark``,
@@ -414,7 +414,7 @@ def _adoption_message(binding: Binding, mark: Quarantine) -> str:
     return text
 
 
-def _steps_to_leave_unused_version(binding: Binding, former: str) -> Steps:
+def _steps_after_rollback_to_unused_version(binding: Binding, former: str) -> Steps:
     """Return the advice for a service that was rolled back to a version already declared unused.
 
     ``former`` is that version's name. Since it was declared unused, its value may have been
@@ -446,7 +446,7 @@ def _has_live_task_on_version(rollout: ServiceRollout, version: SecretVersion) -
     return any(task.live and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
-def _failure_message(
+def _describe_failed_version(
     rollout: ServiceRollout, binding: Binding, failed: SecretVersion, why: str
 ) -> str:
     """Return a message with where a version failed, why, and which version the service has now."""
@@ -472,7 +472,7 @@ def _failure_message(
     return f"{text} The service is back on {former}."
 
 
-def _report_failed_rollback(rollout: ServiceRollout, binding: Binding) -> None:
+def _report_failed_operator_rollback(rollout: ServiceRollout, binding: Binding) -> None:
     """Report that the service failed on the version which an operator rolled back to.
 
     Nothing is reported unless the service has since been moved to another version.

@@ -33,11 +33,13 @@ def pending_requests_to_apply_file_fields(
         return {target.secret.name: "" for target in targets}
     names = {name for name, request in context.swarm.fields.items() if not request.refused}
     return {
-        t.secret.name: _refusal_reason(t, context.swarm) for t in targets if t.secret.name in names
+        t.secret.name: _why_file_field_request_is_refused(t, context.swarm)
+        for t in targets
+        if t.secret.name in names
     }
 
 
-def _refusal_reason(target: SecretTarget, swarm: SwarmView) -> str:
+def _why_file_field_request_is_refused(target: SecretTarget, swarm: SwarmView) -> str:
     for version in target.mirrors:
         for service in swarm.services_by_secret.get(version.id, ()):
             if was_file_field_update_reverted(version, service):

@@ -45,7 +45,7 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
         f"Swarm accepts no update of {rollout.service.name} until the secret {blocker.name} is"
         f" replaced: {_describe_broken_spec(blocker, rollout)}"
     )
-    hold = _hold_of(blocker, rollout)
+    hold = _latest_hold_for_secret(blocker, rollout)
     if blocker.target.create or blocker.name in rollout.reverted or (hold and hold.waits):
         rollout.defer_changes(
             b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
@@ -58,15 +58,15 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
     )
 
 
-def report_failing_while_held(rollout: ServiceRollout) -> None:
+def report_failing_service_with_held_update(rollout: ServiceRollout) -> None:
     """Report both the failure and the hold if a service fails while its update is held."""
     if rollout.service.torn or rollout.service.update_would_rerun:
         return  # nothing is known of the first, and a job has its own reports
-    failure = _failure_message(rollout)
+    failure = _describe_how_service_fails(rollout)
     if failure is None:
         return
     for binding in _bindings_not_being_updated(rollout):
-        hold = _hold_of(binding, rollout)
+        hold = _latest_hold_for_secret(binding, rollout)
         if hold and hold.waits and hold.reason.family != ReasonFamily.GATE:
             continue  # the change follows shortly
         is_gated = hold is not None and may_delay_update_for_long(hold)
@@ -87,7 +87,7 @@ def may_delay_update_for_long(hold: Hold) -> bool:
     return hold.reason in _OTHER_WITHHOLDING_REASONS
 
 
-def _failure_message(rollout: ServiceRollout) -> str | None:
+def _describe_how_service_fails(rollout: ServiceRollout) -> str | None:
     """Describe how the service fails; None if it works, or if its open rollout may be the cause."""
     observed = rollout.observed
     is_damaged = any(binding.damage for binding in _bindings_not_being_updated(rollout))
@@ -125,7 +125,7 @@ def _report_failure_with_held_repair(
     )
 
 
-def steps_to_lift_hold(hold: Hold) -> Steps:
+def steps_to_end_hold_at_once(hold: Hold) -> Steps:
     """Return the advice on how to end a hold at once, for a service that fails while it is held.
 
     Return no steps if the hold's usual advice is already the quickest way, or if no command can end
@@ -158,5 +158,5 @@ def _bindings_not_being_updated(rollout: ServiceRollout) -> list[Binding]:
     return [binding for name, binding in rollout.bindings.items() if name not in ready]
 
 
-def _hold_of(binding: Binding, rollout: ServiceRollout) -> Hold | None:
+def _latest_hold_for_secret(binding: Binding, rollout: ServiceRollout) -> Hold | None:
     return next((hold for hold in reversed(rollout.holds) if hold.secret == binding.name), None)

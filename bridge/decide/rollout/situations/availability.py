@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.outages import PeriodWithoutTask, UpBeforeUpdate
+from bridge.model.stored.outages import PeriodWithoutTask, ServiceUpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD, TaskOutcome
@@ -42,7 +42,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     That label records a period without a running task. The time is None if the service is not down,
     or has a running task again.
     """
-    stored = versions_with_service_label(rollout, NO_TASK)
+    stored = versions_with_label_about_service(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
         return None, []
     running = [task.seen for task in rollout.observed.tasks if task.running and not task.lost]
@@ -56,7 +56,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     return down_since, list(_label_writes_for_period_without_task(rollout, gap, stored))
 
 
-def versions_with_service_label(rollout: ServiceRollout, prefix: str) -> _Labels:
+def versions_with_label_about_service(rollout: ServiceRollout, prefix: str) -> _Labels:
     """Return each version that has the label ``<prefix><service id>``, with that label's value."""
     label = prefix + rollout.service.id
     return [
@@ -71,9 +71,10 @@ def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     updates = [
-        UpBeforeUpdate.read(text) for _, text in versions_with_service_label(rollout, WAS_UP)
+        ServiceUpBeforeUpdate.read(text)
+        for _, text in versions_with_label_about_service(rollout, WAS_UP)
     ]
-    latest = max(updates, key=lambda update: update.at, default=UpBeforeUpdate(since))
+    latest = max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(since))
     if latest.due is not None:
         return latest.due
     if latest.start is not None:
@@ -132,7 +133,7 @@ def _new_period_without_task(rollout: ServiceRollout) -> PeriodWithoutTask:
     if now >= since + 2 * _MIN_GAP_TO_RECORD:
         # The label is overdue, as after an upgrade, so its absence does not show a recovery.
         failed_at = max((task.seen for task in rollout.history.recent_failures(now)), default=None)
-        if failed_at is not None and not _was_up_after(rollout, failed_at):
+        if failed_at is not None and not _was_service_up_after(rollout, failed_at):
             return PeriodWithoutTask(int(failed_at), is_down=True)
     return PeriodWithoutTask(since, is_down=False)
 
@@ -146,10 +147,10 @@ def _stored_period_without_task(
     """
     gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
     gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
-    return None if gap is None or _was_up_after(rollout, gap.since) else gap
+    return None if gap is None or _was_service_up_after(rollout, gap.since) else gap
 
 
-def _was_up_after(rollout: ServiceRollout, since: float) -> bool:
+def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:
     """Return whether the task history shows that the service was up at some time after ``since``.
 
     The evidence is a task that stayed up until an update replaced it.

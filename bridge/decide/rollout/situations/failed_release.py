@@ -46,11 +46,11 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
     release = failed_release_of(rollout)
     if (
         release is None
-        or _has_retry_request(rollout)
+        or _was_retry_requested_since_update(rollout)
         or _may_release_fail_because_of_secret(rollout, release, binding)
     ):
         return None
-    if release.is_restart and _would_keep_a_working_task(rollout, release):
+    if release.is_restart and _would_a_task_survive_failed_update(rollout, release):
         return None  # nothing else has changed, so the value in use may be revoked
     name = rollout.service.name
     if is_exempt_from(Gate.FAILED_RELEASE, binding):
@@ -69,19 +69,19 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
     )
 
 
-def _would_keep_a_working_task(rollout: ServiceRollout, release: FailedRelease) -> bool:
+def _would_a_task_survive_failed_update(rollout: ServiceRollout, release: FailedRelease) -> bool:
     """Return whether a working task would be left even if the next update failed.
 
     There must be more working tasks than missing ones. There must also be more working tasks than
     ``update_config.parallelism``, the number that Swarm replaces at once.
     """
-    steady = rollout.history.steady_tasks(rollout.context.now)
+    steady = rollout.history.tasks_that_have_stayed_up(rollout.context.now)
     working = len({task.slot_key for task in (*release.former, *steady)})
     lost = rollout.service.desired_tasks - working
     return working > lost and 0 < rollout.service.parallelism < working
 
 
-def _has_retry_request(rollout: ServiceRollout) -> bool:
+def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:
     """Return whether an operator has run `retry` since the service's latest update.
 
     A request for any one of its secrets is enough, because all secrets share the next update.

@@ -15,7 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
 
 
-def with_secrets_retried_together(names: set[str], rollout: ServiceRollout) -> set[str]:
+def with_secrets_of_same_retry_request(names: set[str], rollout: ServiceRollout) -> set[str]:
     """Return the secrets in ``names``, plus all that an operator named in the same `retry`."""
     requests = {_secrets_in_same_retry_request(rollout.bindings[name]) for name in names} - {()}
     return names | {
@@ -43,7 +43,7 @@ def hold_to_retry_secrets_together(rollout: ServiceRollout) -> Iterator[Hold]:
     for binding in rollout.ready:
         if not _secrets_in_same_retry_request(binding) or is_exempt_from(Gate.BAKE, binding):
             continue  # a change too urgent to wait for a bake does not wait here either
-        held = with_secrets_retried_together({binding.name}, rollout) - ready
+        held = with_secrets_of_same_retry_request({binding.name}, rollout) - ready
         for hold in rollout.holds:
             if hold.secret in held:
                 message = f"it is retried together with {hold.secret}: {hold.message}"

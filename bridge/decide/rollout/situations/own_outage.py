@@ -16,13 +16,13 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import (
     task_start_deadline,
-    versions_with_service_label,
+    versions_with_label_about_service,
 )
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.outages import UpBeforeUpdate
+from bridge.model.stored.outages import ServiceUpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import FAILURE_OUTCOMES
 from bridge.model.text.times import parse_seconds, timestamp
@@ -36,7 +36,7 @@ def time_last_up_before_update(version: SecretVersion, service_id: str) -> float
     """
     labels = version.read_from.labels if version.read_from else {}
     text = labels.get(WAS_UP + service_id)
-    return UpBeforeUpdate.read(text).at if text else None
+    return ServiceUpBeforeUpdate.read(text).at if text else None
 
 
 def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
@@ -49,10 +49,10 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
     service = rollout.service
     if service.runs_to_completion or not service.desired_tasks:
         return {}
-    if _is_up(rollout) and not rollout.observed.crashing:
+    if _are_all_desired_tasks_up(rollout) and not rollout.observed.crashing:
         running = (task for task in rollout.observed.tasks if task.running and task.created)
         start = max((max(0.0, task.seen - task.created) for task in running), default=None)
-        return {WAS_UP + service.id: UpBeforeUpdate(rollout.context.now, start).write()}
+        return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
     for version in binding.target.all_versions:
         if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
@@ -66,22 +66,22 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
     If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
     again, drop the labels that say it was up before the update.
     """
-    labels = versions_with_service_label(rollout, WAS_UP)
+    labels = versions_with_label_about_service(rollout, WAS_UP)
     if not labels or rollout.service.torn:
         return
     labelled = [version for version, _ in labels]
-    since = min(rollout.context.now, *(UpBeforeUpdate.read(text).at for _, text in labels))
+    since = min(rollout.context.now, *(ServiceUpBeforeUpdate.read(text).at for _, text in labels))
 
-    if not _is_up(rollout):
+    if not _are_all_desired_tasks_up(rollout):
         rollout.wake_when_tasks_are_steady(rollout.observed.tasks)
         if _is_down_since_update(rollout, since, down_since) or _are_tasks_missing_due_to_failure(
             rollout, labelled, since
         ):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
-            _preserve_evidence_that_service_was_up(rollout, labelled, since)
+            _copy_was_up_label_to_current_credentials(rollout, labelled, since)
     elif not (rollout.ready or rollout.is_in_progress or rollout.observed.crashing):
-        _drop_labels_once_service_recovers(rollout, labelled, since)
+        _drop_was_up_labels_after_recovery(rollout, labelled, since)
 
 
 def _is_down_since_update(
@@ -95,7 +95,7 @@ def _is_down_since_update(
     )
 
 
-def _preserve_evidence_that_service_was_up(
+def _copy_was_up_label_to_current_credentials(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
     """Copy the ``WAS_UP`` label to the credentials that the service has after Swarm's rollback.
@@ -115,7 +115,7 @@ def _preserve_evidence_that_service_was_up(
             )
 
 
-def _drop_labels_once_service_recovers(
+def _drop_was_up_labels_after_recovery(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
 ) -> None:
     service, tasks = rollout.service, rollout.observed.tasks
@@ -134,13 +134,13 @@ def _drop_labels_once_service_recovers(
         )
 
 
-def _is_up(rollout: ServiceRollout) -> bool:
+def _are_all_desired_tasks_up(rollout: ServiceRollout) -> bool:
     """Return whether all desired tasks are running, on whichever version.
 
     A task that replaces a failed one counts only once it has stayed up, since it may be about to
     crash too.
     """
-    since = rollout.context.now - rollout.history.seconds_until_task_is_steady
+    since = rollout.context.now - rollout.history.seconds_to_count_as_staying_up
     up = rollout.status.resting
     for slot in rollout.history.slots:
         for task in slot.tasks:

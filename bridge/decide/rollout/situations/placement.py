@@ -30,7 +30,9 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
         return None  # the tasks on the other nodes need it
     if binding.is_rollback and not has_task_on_current_version(rollout, binding):
         return None  # it takes back an update of which no task runs
-    if no_node.unplaced and (_repairs_spec(binding) or _leaves_alias_for_baked_version(binding)):
+    if no_node.unplaced and (
+        _does_change_repair_broken_spec(binding) or _leaves_alias_for_baked_version(binding)
+    ):
         return None  # there is no task to lose
     message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
     return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
@@ -58,7 +60,7 @@ def has_task_on_current_version(rollout: ServiceRollout, binding: Binding) -> bo
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
-def _repairs_spec(binding: Binding) -> bool:
+def _does_change_repair_broken_spec(binding: Binding) -> bool:
     # Each further credential would expire unused too, and leave one more waiting task behind.
     return binding.has_lost_file or (
         binding.damage is not None and not binding.has_invalid_credential
@@ -101,10 +103,10 @@ def report_unplaced_tasks(rollout: ServiceRollout) -> None:
     """Report a service whose tasks no node can take, or that has old tasks on paused nodes."""
     _report_down_for_lack_of_node(rollout)
     if rollout.service.kind == ServiceMode.GLOBAL:
-        _hold_for_paused_nodes(rollout)
+        _hold_if_paused_nodes_keep_old_tasks(rollout)
 
 
-def _hold_for_paused_nodes(rollout: ServiceRollout) -> None:
+def _hold_if_paused_nodes_keep_old_tasks(rollout: ServiceRollout) -> None:
     """Add a hold if a global service still runs an old version of a secret on a paused node.
 
     No update replaces a task on a paused node. Swarm does so only once the node is active again.

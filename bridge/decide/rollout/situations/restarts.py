@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.workers import seems_a_worker, uptime_to_store
+from bridge.decide.services.workers import is_known_or_guessed_worker, uptime_to_store
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
@@ -101,7 +101,9 @@ def _stored_restarts(rollout: ServiceRollout) -> Restarts:
 
 def _stored_and_new_restarts(rollout: ServiceRollout) -> Restarts:
     """Return the last two restart times of each slot, from the label and the present tasks."""
-    if rollout.service.runs_to_completion or seems_a_worker(rollout.service, rollout.context.swarm):
+    if rollout.service.runs_to_completion or is_known_or_guessed_worker(
+        rollout.service, rollout.context.swarm
+    ):
         return {}
     restarts = dict(_stored_restarts(rollout))
     for task in rollout.history.restarts_of_forgotten_tasks(rollout.context.now):

@@ -15,7 +15,7 @@ from bridge.cli.init.grant import (
     FileCredentialStore,
     PendingVaultSetup,
     SwarmCredentialStore,
-    token_of,
+    read_admin_token,
 )
 from bridge.errors import AnswerLost, SwarmUnreachable
 from bridge.model.content.payload import Concealed
@@ -108,10 +108,10 @@ def test_admin_token_comes_only_from_the_named_source(
     monkeypatch.setenv("VAULT_TOKEN", "from-the-environment")
     file = tmp_path / "token"
     file.write_text("from-a-file\n")
-    assert token_of(str(file), "") == "from-a-file"
-    assert token_of("", "VAULT_TOKEN") == "from-the-environment"
+    assert read_admin_token(str(file), "") == "from-a-file"
+    assert read_admin_token("", "VAULT_TOKEN") == "from-the-environment"
     file.write_text("canary two\n")
     for given in (("", ""), (str(file), "VAULT_TOKEN"), (str(file), ""), ("", "NOT_SET")):
         with pytest.raises(UsageError) as refused:
-            token_of(*given)
+            read_admin_token(*given)
         assert "canary" not in str(refused.value)

@@ -13,7 +13,7 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import (
     GOOD,
-    labels_of,
+    identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.sources.pki.source import PkiRole
@@ -30,7 +30,7 @@ ISSUER = IssuerDocument("first", NOW + 1000 * HOUR)
 def certificate(number: int, hours: float, source: Any = REVOKES, **labels: str) -> DockerSecret:
     """Return the Docker secret of a good certificate of 30 hours, issued some hours ago."""
     issued_at = NOW - hours * HOUR
-    own = labels_of(
+    own = identity_labels(
         "default", "db", Identity(source, ROLE_PATH_CREATED, number, timestamp(issued_at))
     )
     own |= certificate_labels("web", f"0{number}", issued_at + 30 * HOUR, "first")

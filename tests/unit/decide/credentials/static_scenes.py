@@ -28,7 +28,7 @@ from bridge.model.versions.documents import (
     StaticDocument,
     StaticRole,
 )
-from bridge.model.versions.labels import GOOD, ROLE, labels_of
+from bridge.model.versions.labels import GOOD, ROLE, identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, actions_of, desired_of, service_of, world_of
@@ -44,7 +44,7 @@ def password(
 ) -> DockerSecret:
     """Return the Docker secret of a password that was made some seconds ago."""
     source = ALONE if labels.pop("source", "") else PAIR
-    all_labels = labels_of(
+    all_labels = identity_labels(
         "default", name, Identity(source, ROLE_PATH_CREATED, number, timestamp(NOW - age))
     )
     all_labels |= {ROLE: role} | ({GOOD: timestamp(NOW - age + 10)} if good else {})

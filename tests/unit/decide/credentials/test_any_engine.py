@@ -15,7 +15,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Life, RoleDocument
 from bridge.model.versions.labels import LAYOUT, RETIRING, TTL, read_source, source_label
-from bridge.sources.leased.source import digest_of
+from bridge.sources.leased.source import digest_of_request_parameters
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -91,10 +91,16 @@ def test_no_service_gets_a_credential_before_it_is_ready(age: float, rolled: boo
 
 def test_the_label_keeps_no_parameter_and_older_bridges_cannot_misread_it() -> None:
     data = {"role_arn": "visible", "ttl": 60}
-    source = replace(QUEUE, method="POST", data=data, digest=digest_of(data), ready_after=2.0)
+    source = replace(
+        QUEUE, method="POST", data=data, digest=digest_of_request_parameters(data), ready_after=2.0
+    )
     assert read_source(source_label(source)) == source
     assert "visible" not in source_label(source)
-    assert digest_of(data) == digest_of(dict(reversed(data.items()))) != digest_of({"ttl": 60})
+    assert (
+        digest_of_request_parameters(data)
+        == digest_of_request_parameters(dict(reversed(data.items())))
+        != digest_of_request_parameters({"ttl": 60})
+    )
     assert source.label.keys().isdisjoint(("path", "role", "roles", "prefix"))
     assert (_secret(1).labels[LAYOUT], generation_secret(1).labels[LAYOUT]) == ("2", "1")
 

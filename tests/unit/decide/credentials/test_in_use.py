@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bridge.decide.credentials.lifetimes import former_roles
+from bridge.decide.credentials.lifetimes import former_roles_to_read
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.next_cycle.remember import next_memory
@@ -54,7 +54,7 @@ def in_use(view=None, answer=TTLS, names=("api",)):
 
 
 def after_removal(world, memory=None):
-    vault = world.vault.with_former_roles(former_roles(REMOVED, world.swarm, ""))
+    vault = world.vault.with_former_roles(former_roles_to_read(REMOVED, world.swarm, ""))
     assert not vault.paths
     return decide(REMOVED, replace(world, vault=vault), memory or Memory(), NOW)
 
@@ -79,10 +79,10 @@ def test_a_removed_entry_in_use_has_lease_metrics():
 
 
 def test_only_an_unconfigured_role_in_use_is_read_in_addition():
-    assert former_roles(REMOVED, in_use().swarm, "") == (ROLE,)
-    assert not former_roles(CONFIGURED, in_use().swarm, "")
-    assert not former_roles(REMOVED, in_use(names=()).swarm, "")
-    assert not former_roles(REMOVED, in_use().swarm, "another")
+    assert former_roles_to_read(REMOVED, in_use().swarm, "") == (ROLE,)
+    assert not former_roles_to_read(CONFIGURED, in_use().swarm, "")
+    assert not former_roles_to_read(REMOVED, in_use(names=()).swarm, "")
+    assert not former_roles_to_read(REMOVED, in_use().swarm, "another")
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from bridge.decide.credentials.outage import (
     credential_status_in_outage,
     ids_retired_by,
     next_lookup_at,
-    renewals_in_outage,
+    plan_renewals_in_swarm_outage,
     versions_to_keep_alive,
 )
 from bridge.model.cycle.actions import Annotate, CredentialStep
@@ -116,7 +116,7 @@ def test_retirement_counts_from_its_decision():
     ids=["early", "due", "shortened", "role raised", "provisional", "gone", "unknown"],
 )
 def test_only_due_renewals_follow(view, steps):
-    chains = renewals_in_outage(*situation(view)).chains
+    chains = plan_renewals_in_swarm_outage(*situation(view)).chains
     assert [action.step for (action,) in chains] == steps
 
 

@@ -15,7 +15,7 @@ from bridge.model.cycle.actions import (
     NoteState,
     RollService,
     TendGeneration,
-    action_key,
+    backoff_key_of,
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
@@ -492,7 +492,9 @@ def _refused_renewal() -> dict[str, Backoff]:
     plan = plan_for([generation_secret(1)], "db_v1", views)
     renewal = next(a for a in actions_of(plan, TendGeneration))
     return {
-        action_key(renewal): Backoff(tries=3, until=NOW + 5, message="no such role", passes=False)
+        backoff_key_of(renewal): Backoff(
+            tries=3, until=NOW + 5, message="no such role", passes=False
+        )
     }
 
 

@@ -37,7 +37,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, RoleDocument
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
@@ -70,7 +70,7 @@ def generation(
 ) -> DockerSecret:
     """Return the Docker secret of a generation; its labels are given without their prefix."""
     issued_at = timestamp(NOW - 2 * DAY + version)
-    own = labels_of("default", name, Identity(role, ROLE_PATH_CREATED, version, issued_at))
+    own = identity_labels("default", name, Identity(role, ROLE_PATH_CREATED, version, issued_at))
     own |= lease_labels(f"{role.lease_prefix}{name}{version}", f"accessor-{name}{version}", "app")
     own |= {f"vault-bridge.{key}": value for group in labels for key, value in group.items()}
     return DockerSecret(f"id-{name}_v{version}", f"{name}_v{version}", NOW - 2 * DAY, own)

@@ -16,7 +16,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, Life, StaticDocument, Unreadable
 from bridge.model.versions.labels import ROLE as ROLE_LABEL
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.static.source import StaticRoles
@@ -40,7 +40,7 @@ PAIR = StaticRoles("", "database", ("a", "b"))
 
 def password(number: int, role: str, age: float) -> DockerSecret:
     """Return the Docker secret of a password that was made some seconds ago."""
-    labels = labels_of(
+    labels = identity_labels(
         "default", "db", Identity(PAIR, ROLE_PATH_CREATED, number, timestamp(NOW - age))
     )
     return DockerSecret(

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from bridge.check.jobs import check_kind
+from bridge.check.jobs import check_for_unknown_service_kind
 from bridge.model.configuration.desired import (
     ServiceRule,
 )
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reporting.events import Event
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.report.vault_status.documents import SECRETS
 from tests.model.harness.status import Status
 from tests.support.one_service import OneService
@@ -46,7 +46,7 @@ class Exiting(OneService):
         self.configure_rollout(services=(ServiceRule("api", kind),))
 
     def look(self):
-        return with_kinds(super().look(), self.desired.rollout)
+        return with_service_kinds(super().look(), self.desired.rollout)
 
     def document(self, name="db"):
         return Status(self.desired, self.former, self.plan).documents[SECRETS + name]
@@ -58,5 +58,7 @@ class Exiting(OneService):
 
     def check(self):
         view = self.look()
-        findings = check_kind(view.service_by_name["api"], view, self.desired.rollout)
+        findings = check_for_unknown_service_kind(
+            view.service_by_name["api"], view, self.desired.rollout
+        )
         return " ".join(finding.message for finding in findings)

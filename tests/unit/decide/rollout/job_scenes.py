@@ -7,7 +7,7 @@ from dataclasses import replace
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
@@ -31,7 +31,7 @@ def scene(service=MIGRATE, rollout=SCALES, state="complete", ago=100.0, labels=N
     task = task_of(service, "db_v1", state=state, seen=NOW - ago, written=NOW - ago, error=error)
     secrets = [secret_of(1, labels={**GOOD, **(labels or {})}), secret_of(2)]
     world = world_of(document(2), secrets, [service], [task])
-    world = replace(world, swarm=with_kinds(world.swarm, rollout))
+    world = replace(world, swarm=with_service_kinds(world.swarm, rollout))
     return desired_of("migrate", rollout=rollout), world
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from bridge.model.configuration.desired import Rollout
-from bridge.model.cycle.actions import Annotate, RollService, action_key
+from bridge.model.cycle.actions import Annotate, RollService, backoff_key_of
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -92,7 +92,7 @@ def test_without_waves_a_stuck_service_keeps_no_shared_secret_from_the_own_one()
     world = world_of(document(2), secrets, [own, api], tasks, container="c1")
     desired = desired_of("bridge", "api")
     (update,) = actions_of(plan_of(desired, world), RollService)
-    refused = {action_key(update): Backoff(tries=3, until=NOW + 60, message="refused")}
+    refused = {backoff_key_of(update): Backoff(tries=3, until=NOW + 60, message="refused")}
     assert rolls(plan_of(desired, world, Memory(backoffs=refused))) == ["bridge"]
 
 
@@ -115,7 +115,7 @@ def test_own_service_does_not_wait_for_an_update_that_the_engine_refuses() -> No
     world = _both()
     (update,) = [a for c in plan_of(DESIRED, world).chains for a in c if isinstance(a, RollService)]
     memory = Memory(
-        backoffs={action_key(update): Backoff(tries=3, until=NOW + 60, message="refused")}
+        backoffs={backoff_key_of(update): Backoff(tries=3, until=NOW + 60, message="refused")}
     )
     assert rolls(plan_of(DESIRED, world, memory)) == ["bridge"]
 

@@ -201,7 +201,7 @@ def test_of_two_new_values_that_swarm_rolls_back_only_the_wrong_one_fails():
     scene.vault.write("db", "db2")
     scene.vault.write("key", POISON)
     scene.until(lambda: scene.version(2).good, 120)
-    scene.until(lambda: scene.version(2, "key").failed_services, 120)
+    scene.until(lambda: scene.version(2, "key").failed_service_ids, 120)
 
 
 def behind_a_good_version(**settings):

@@ -17,8 +17,8 @@ from bridge.model.stored.marks import (
     BlockedRollout,
     Quarantine,
     QuarantineCause,
+    RetriesWithoutVerdict,
     RollRecord,
-    UndecidedTries,
 )
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
@@ -316,7 +316,7 @@ def test_the_replacements_of_two_dead_credentials_wait_for_the_longer_damping():
     ("is_late", "reason"), [(True, Reason.TRIED_ALONE), (False, Reason.NEW_VERSION)]
 )
 def test_a_verdict_that_was_withdrawn_late_still_protects_healthy_services(is_late, reason):
-    tries = UndecidedTries(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
+    tries = RetriesWithoutVerdict(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
     world = suspected_by_api(second=quarantine(QuarantineCause.SERVICE, tries=tries))
     assert reason_of_web(without_tasks(world)) == reason
 

@@ -11,8 +11,8 @@ from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.marks import (
     Quarantine,
     QuarantineCause,
+    RetriesWithoutVerdict,
     RollRecord,
-    UndecidedTries,
     quarantine_label_name,
 )
 from bridge.model.swarm.by_version import with_version_ids
@@ -92,7 +92,7 @@ def test_a_verdict_is_final_once_a_later_task_has_stayed_up_on_the_former_versio
     api = service_of("api", "db_v1", update_started=NOW - 3000)
     at = timestamp(NOW - 3000)
     mark = Quarantine(
-        QuarantineCause.FAILURE, at, "it died", tries=UndecidedTries(frame=api.frame, at=at)
+        QuarantineCause.FAILURE, at, "it died", tries=RetriesWithoutVerdict(frame=api.frame, at=at)
     )
     task = task_of(api, "db_v1", created=NOW - 2990, seen=NOW - 2980)
     world = world_of(document(2), versions("db", GOOD, {MARK: mark.write()}), [api], [task])

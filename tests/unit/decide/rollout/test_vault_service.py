@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.vault_service import check_vault_services
+from bridge.check.vault_service import check_for_rotations_that_restart_vault
 from bridge.decide.versions.command_messages import retry_moves_a_service
 from bridge.guard import shown
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
@@ -138,7 +138,7 @@ def test_pruning_keeps_the_version_that_holds_the_service():
 @pytest.mark.parametrize("seems_vault", [True, False])
 def test_check_warns(seems_vault):
     swarm = world({}, seems_vault=seems_vault).swarm
-    assert any(check_vault_services(desired_of("vault"), swarm)) == seems_vault
+    assert any(check_for_rotations_that_restart_vault(desired_of("vault"), swarm)) == seems_vault
 
 
 @pytest.mark.parametrize(

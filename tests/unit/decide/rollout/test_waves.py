@@ -10,7 +10,7 @@ import pytest
 
 from bridge.check.swarm import check_waves
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.model.configuration.desired import Rollout, Waves, wave_of
+from bridge.model.configuration.desired import Rollout, Waves, wave_index_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -76,7 +76,7 @@ HELD = (State.HELD, Reason.WAITING_FOR_WAVE)
 
 
 def test_names_and_patterns_say_which_wave_a_service_is_in() -> None:
-    waves = {name: wave_of(name, CANARY) for name in ("worker", "web_1", "api", "apis")}
+    waves = {name: wave_index_of(name, CANARY) for name in ("worker", "web_1", "api", "apis")}
     assert waves == {"worker": 0, "web_1": 1, "api": 1, "apis": 2}
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.adoption import hold_message
+from bridge.check.adoption import hold_message_with_adoption_advice
 from bridge.decide.services.files import service_files_of
 from bridge.model.configuration.desired import Desired, FileFields, Mapping
 from bridge.model.cycle.actions import RollService
@@ -308,7 +308,7 @@ def test_check_names_adopt_for_a_hand_made_secret_that_has_the_target() -> None:
     (service,) = swarm.services
     hold = service_files_of(service, "db", files, set(), swarm).hold
     assert hold
-    message = hold_message(hold, secret, files, service, swarm)
+    message = hold_message_with_adoption_advice(hold, secret, files, service, swarm)
     assert "`vault-bridge adopt db --pattern db-2024`" in message
 
 

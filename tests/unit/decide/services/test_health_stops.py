@@ -28,7 +28,7 @@ def test_the_first_stop_in_the_bake_is_rolled_back(server, seconds):
     rotate(scene, stopped_after=seconds)
     scene.until(lambda: scene.spec == "db1", seconds + 6)
     assert not scene.version(2).good
-    assert not scene.version(1).declared_unused
+    assert not scene.version(1).declared_unused_at
 
 
 @pytest.mark.parametrize("server", [CHECK_IN_SPEC, CHECK_IN_IMAGE, {}])
@@ -137,7 +137,7 @@ def test_a_worker_with_a_health_check_is_judged_by_the_end_of_its_run():
     scene.swarm.fail_by(Failing.CRASH)
     scene.vault.write("db", FLAWED)
     scene.until(lambda: scene.version(2).quarantined, 40)
-    assert not scene.version(1).declared_unused
+    assert not scene.version(1).declared_unused_at
 
 
 def crash(scene, *, then):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.decide.services.progress import CLEAN_EXIT_MESSAGE, last_error, progress_of
+from bridge.decide.services.progress import CLEAN_EXIT_MESSAGE, latest_task_error, progress_of
 from bridge.model.configuration.desired import ServiceKind
 from tests.support.builders import service_of, task_of
 
@@ -15,15 +15,15 @@ def test_latest_error_is_reported_even_if_later_tasks_exited_without_one() -> No
     early = task_of(API, "db_v2", error="exit 1", seen=1.0, state="failed")
     late = task_of(API, "db_v2", error="exit 2", seen=2.0, state="failed")
     done = task_of(API, "db_v2", seen=3.0, state="complete")
-    assert last_error([late, early, done], API.secret_ids) == "exit 2"
+    assert latest_task_error([late, early, done], API.secret_ids) == "exit 2"
 
 
 def test_a_failed_health_check_leaves_no_error() -> None:
     """Neither the engine nor the service's log says why the version failed, so the bridge does."""
     done = task_of(API, "db_v2", state="complete", desired_state="shutdown")
-    assert last_error([done], API.secret_ids) == CLEAN_EXIT_MESSAGE
-    assert not last_error([done], frozenset({"id-db_v3"}))
-    assert not last_error([task_of(API, "db_v2")], API.secret_ids)
+    assert latest_task_error([done], API.secret_ids) == CLEAN_EXIT_MESSAGE
+    assert not latest_task_error([done], frozenset({"id-db_v3"}))
+    assert not latest_task_error([task_of(API, "db_v2")], API.secret_ids)
 
 
 def test_kind_is_advised_only_where_it_is_not_set() -> None:

@@ -22,7 +22,7 @@ from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.swarm.service import UpdateState
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, KvVersion, Unreadable
-from bridge.model.versions.labels import DELETION, UNUSED, labels_of
+from bridge.model.versions.labels import DELETION, UNUSED, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
@@ -131,7 +131,7 @@ def _restored(*versions: DockerSecret) -> World:
 
 def _second_2(age: float) -> DockerSecret:
     made = Identity(PATH, PATH_CREATED, 2, LATER)
-    return DockerSecret("id-db_v2", "db_v2", NOW - age, labels_of("default", "db", made))
+    return DockerSecret("id-db_v2", "db_v2", NOW - age, identity_labels("default", "db", made))
 
 
 def test_version_written_after_a_restore_is_newer_whatever_its_number() -> None:

@@ -16,9 +16,9 @@ from bridge.model.configuration.settings import (
     JwtLogin,
     VaultSettings,
     is_loopback,
-    name_in_vault,
+    vault_policy_and_role_name,
 )
-from bridge.report.policy.rules import custody_policy_name, login_role, pipeline_policy_name
+from bridge.report.policy.rules import custody_policy_name, login_role_path, pipeline_policy_name
 
 INSTANCES = (
     *("default", "blue", "custody", "pipeline", "custody-bridge", "blue-custody"),
@@ -42,7 +42,9 @@ def test_no_two_instances_share_a_policy() -> None:
     names = {}
     for instance in INSTANCES:
         vault = VaultSettings(
-            address="https://vault", auth=AppRole("r", "s"), policy=name_in_vault(instance)
+            address="https://vault",
+            auth=AppRole("r", "s"),
+            policy=vault_policy_and_role_name(instance),
         )
         names[instance] = {vault.policy, custody_policy_name(vault), pipeline_policy_name(vault)}
     assert names["default"] == {"swarm-bridge", "swarm-bridge-custody", "swarm-bridge-pipeline"}
@@ -62,10 +64,10 @@ def test_no_two_instances_share_a_policy() -> None:
 def test_roles_are_named_after_the_policy(tmp_path: Path, auth: str, role: str) -> None:
     vault = _vault(tmp_path, auth, "  custody: {}")
     assert vault.custody == Custody("swarm-bridge-blue")
-    assert login_role(vault) == role.format("swarm-bridge-blue")
+    assert login_role_path(vault) == role.format("swarm-bridge-blue")
     vault = _vault(tmp_path, auth, "  custody: {}\n  policy: Shop")
     assert vault.custody == Custody("shop")
-    assert login_role(vault) == role.format("shop")
+    assert login_role_path(vault) == role.format("shop")
 
 
 def test_an_explicit_role_overrides_the_default(tmp_path: Path) -> None:

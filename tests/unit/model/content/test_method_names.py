@@ -3,7 +3,7 @@
 import pytest
 
 from bridge.errors import ContentRefused
-from bridge.model.content.template import fields_in, render_template, template_error
+from bridge.model.content.template import fields_read_by_template, render_template, template_error
 
 
 @pytest.mark.parametrize("name", ["values", "items", "keys", "update"])
@@ -12,7 +12,7 @@ def test_the_field_is_printed_or_named_as_missing(name, form):
     template = "{{ " + form.format(name) + " }}"
     assert not template_error(template)
     assert render_template(template, {name: "x"}) == "x"
-    assert fields_in(template) == {name}
+    assert fields_read_by_template(template) == {name}
     with pytest.raises(ContentRefused, match=f"'{name}', and the version has no such field"):
         render_template(template, {"other": "x"})
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from bridge.model.cycle.snapshot import Snapshot, read_view, write_view
+from bridge.model.cycle.snapshot import Snapshot, read_vault_view, write_vault_view
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
 from bridge.model.vault.view import VaultView
@@ -53,14 +53,14 @@ VIEW = VaultView(
 
 
 def test_view_survives_a_json_round_trip() -> None:
-    restored = read_view(json.loads(json.dumps(write_view(VIEW))))
+    restored = read_vault_view(json.loads(json.dumps(write_vault_view(VIEW))))
     assert restored == VIEW
     assert Snapshot(restored).oldest == 12.0
 
 
 def test_paths_without_a_query_time_are_as_old_as_the_view() -> None:
     view = VaultView(as_of=20.0, paths=PATHS)
-    restored = read_view(write_view(view))
+    restored = read_vault_view(write_vault_view(view))
     assert {restored.queried_at(source) for source in PATHS} == {20.0}
     assert Snapshot(restored).oldest == 20.0
 
@@ -69,7 +69,7 @@ def test_paths_without_a_query_time_are_as_old_as_the_view() -> None:
     "found", [["Life", 1, 2, 3, True, 0, 0, "", False], ["Nothing"], ["Gone"], []]
 )
 def test_invalid_document_is_refused(found: list[object]) -> None:
-    raw = write_view(VIEW)
+    raw = write_vault_view(VIEW)
     raw["paths"][0][1] = found
     with pytest.raises((KeyError, ValueError, TypeError)):
-        read_view(raw)
+        read_vault_view(raw)

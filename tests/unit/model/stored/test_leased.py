@@ -13,7 +13,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, Leased, lease_labels, split_content_and_lease
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Unknown
-from bridge.model.versions.labels import labels_of
+from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -81,7 +81,9 @@ def test_labels_that_name_a_lease_of_another_role_give_no_role() -> None:
 
 def test_the_role_of_a_kv_version_is_read_from_its_lease() -> None:
     path = KvPath("team", "secret", "apps/db")
-    labels = labels_of("default", "db", identity(1, path)) | lease_labels(OURS, "hmac", "shop")
+    labels = identity_labels("default", "db", identity(1, path)) | lease_labels(
+        OURS, "hmac", "shop"
+    )
     source, leased = leased_of(DockerSecret("id", "db_v1", NOW, labels))
     assert source.lease_role(leased) == DatabaseRole("team", "database", "shop")
     assert source.lease_role(replace(leased, lease="database/creds/other/abc")) is None

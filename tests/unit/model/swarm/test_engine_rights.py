@@ -12,7 +12,7 @@ import pytest
 from bridge.errors import BridgeError, NotGranted, SwarmRefused
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
-from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from bridge.model.versions.names import state_config_name
 from bridge.report.policy.engine import engine_calls_table, haproxy_config
@@ -31,7 +31,10 @@ CALLS: dict[str, Callable[[Swarm], object]] = {
     "services": lambda s: (s.services(), s.services([ID]), s.services([ID, OTHER])),
     "tasks": lambda s: (s.tasks(), s.tasks([ID]), s.tasks([ID, OTHER])),
     "nodes": Swarm.nodes,
-    "config": lambda s: (s.config(state_config_name("a-b")), s.config(lease_config_name("x.y"))),
+    "config": lambda s: (
+        s.config(state_config_name("a-b")),
+        s.config(leader_lease_config_name("x.y")),
+    ),
     "service": lambda s: s.service(ID),
     "secret": lambda s: s.secret(ID),
     "create_secret": lambda s: s.create_secret("db_v1", Concealed(b"x"), {}),

@@ -12,7 +12,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import PresumedKind
-from bridge.model.swarm.service_kinds import with_kinds
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
@@ -55,7 +55,7 @@ def view(tasks, service=API, v1=GOOD, v2=GOOD):
 
 def presumed(swarm, **settings):
     return (
-        with_kinds(swarm, Rollout(**{"guesses_workers": False, **settings}))
+        with_service_kinds(swarm, Rollout(**{"guesses_workers": False, **settings}))
         .services[0]
         .presumed_kind
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.model.configuration.desired import FileFields, Grant, is_granted
+from bridge.model.configuration.desired import FileFields, Grant, may_request_secret_by_label
 from bridge.model.swarm.file_fields import read_request_label, secret_request_labels
 
 
@@ -58,8 +58,8 @@ def test_invalid_label_error_does_not_quote_the_value(value: str, wrong: str) ->
 
 def test_grant_must_match_both_service_and_secret() -> None:
     grants = (Grant("shop_*"), Grant("billing_*", ("billing_*", "smtp")))
-    assert is_granted(grants, "shop_api", "anything")
-    assert is_granted(grants, "billing_web", "smtp")
-    assert not is_granted(grants, "billing_web", "shop_db")
-    assert not is_granted(grants, "Shop_api", "anything")
-    assert not is_granted((), "shop_api", "anything")
+    assert may_request_secret_by_label(grants, "shop_api", "anything")
+    assert may_request_secret_by_label(grants, "billing_web", "smtp")
+    assert not may_request_secret_by_label(grants, "billing_web", "shop_db")
+    assert not may_request_secret_by_label(grants, "Shop_api", "anything")
+    assert not may_request_secret_by_label((), "shop_api", "anything")

@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 from bridge.model.versions.labels import (
     LAYOUT,
     VersionOrigin,
-    labels_by_service,
-    labels_of,
+    identity_labels,
+    label_names_by_service,
     origin_of,
     read_source,
     source_label,
 )
-from bridge.model.versions.source import _KINDS, Identity, Source, source_from
+from bridge.model.versions.source import _KINDS, Identity, Source, source_from_label
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kinds import KINDS, kind_of
 from bridge.sources.kv.source import KvPath
@@ -74,7 +74,7 @@ def test_source_types_with_the_same_name_stay_distinct() -> None:
     try:
         one, two = (_source_type(module, key) for module, key in (("one", "ones"), ("two", "twos")))
         for source_type, key in ((one, "ones"), (two, "twos")):
-            source = source_from({"mount": "m", key: "x"})
+            source = source_from_label({"mount": "m", key: "x"})
             assert type(source) is source_type
     finally:
         _KINDS[:] = before
@@ -83,14 +83,16 @@ def test_source_types_with_the_same_name_stay_distinct() -> None:
 @given(_SOURCES, st.integers(1, 10**10))
 def test_the_origin_of_a_docker_secret_is_read_back(source: Source, version: int) -> None:
     original = Identity(source, PATH_CREATED, version, created(1))
-    assert origin_of(labels_of("default", "db", original)) == VersionOrigin(
+    assert origin_of(identity_labels("default", "db", original)) == VersionOrigin(
         "default", "db", original
     )
 
 
-@pytest.mark.parametrize("name", sorted(labels_of("default", "db", identity(1)).keys() - {LAYOUT}))
+@pytest.mark.parametrize(
+    "name", sorted(identity_labels("default", "db", identity(1)).keys() - {LAYOUT})
+)
 def test_docker_secret_with_a_missing_label_has_no_origin(name: str) -> None:
-    labels = labels_of("default", "db", identity(1))
+    labels = identity_labels("default", "db", identity(1))
     assert origin_of({key: value for key, value in labels.items() if key != name}) is None
 
 
@@ -99,7 +101,7 @@ def test_docker_secret_with_a_missing_label_has_no_origin(name: str) -> None:
     [("version", "7a"), ("created", "yesterday"), ("path_created", ""), ("source", "{}")],
 )
 def test_docker_secret_with_a_damaged_label_has_no_origin(name: str, value: str) -> None:
-    labels = labels_of("default", "db", identity(1))
+    labels = identity_labels("default", "db", identity(1))
     assert origin_of({**labels, f"vault-bridge.{name}": value}) is None
 
 
@@ -111,7 +113,7 @@ def test_labels_about_single_services_are_found_damaged_or_not() -> None:
         "vault-bridge.aside": "of the whole name",
         "vault-bridge.good": "2026-11-01T00:00:00Z",
     }
-    assert labels_by_service(labels) == {
+    assert label_names_by_service(labels) == {
         "one": {"vault-bridge.roll.one", "vault-bridge.aside.one"},
         "two": {"vault-bridge.blocked.two"},
     }

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from bridge.model.versions.labels import read_source, source_label
-from bridge.model.versions.source import Source, source_from
+from bridge.model.versions.source import Source, source_from_label
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kinds import KINDS, kind_of
 from bridge.sources.kv.source import KvPath as RealPath
@@ -49,7 +49,7 @@ def test_a_label_is_read_as_the_source_that_wrote_it(source: Source) -> None:
 
 def test_label_of_an_unknown_kind_is_refused() -> None:
     with pytest.raises(KeyError):
-        source_from({"mount": "pki", "certificate": "web"})
+        source_from_label({"mount": "pki", "certificate": "web"})
 
 
 def test_each_source_has_its_kind_and_each_kind_a_key_of_its_own() -> None:

@@ -9,17 +9,17 @@ import pytest
 
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.content.payload import Concealed
-from bridge.model.cycle.leadership import lease_config_name
+from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.cache import (
+    FAILURE_POLL_SECONDS,
     FULL_READ_INTERVAL,
     MAX_SECRETS_READ_BY_ID,
     MAX_SERVICES_READ_BY_ID,
-    RECENT,
 )
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.swarm.watcher import SwarmWatcher
@@ -307,7 +307,7 @@ def test_many_changes_force_a_full_read(scene: _Scene) -> None:
 
 
 def test_only_our_own_state_config_matters(scene: _Scene) -> None:
-    for name in (state_config_name("other"), lease_config_name("default")):
+    for name in (state_config_name("other"), leader_lease_config_name("default")):
         scene.swarm.create_config(name, b"x", {})
         scene.read()
         assert scene.swarm.asked == []
@@ -352,7 +352,7 @@ def test_the_tasks_of_a_service_that_was_rotated_lately_are_read_every_few_secon
     scene.watch.read_all()
     scene.read()
     assert scene.swarm.asked == []
-    scene.clock.now += RECENT
+    scene.clock.now += FAILURE_POLL_SECONDS
     scene.read()
     assert scene.swarm.asked == expected
 
@@ -366,7 +366,7 @@ def test_a_rotation_is_remembered_after_its_former_version_is_pruned(scene: _Sce
     scene.swarm.deploy("worker", 1, "pause", secrets=[reference(second, 2)])
     scene.deliver_events()
     scene.watch.read_all()
-    scene.clock.now += RECENT
+    scene.clock.now += FAILURE_POLL_SECONDS
     scene.read()
     assert scene.swarm.asked == ONE_SERVICE
 

@@ -7,7 +7,7 @@ import pytest
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.observe.vault import requests
-from bridge.observe.vault.requests import NO_VERSIONS, RequestWatcher
+from bridge.observe.vault.requests import NO_VERSIONS, RequestPathWatcher
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ def test_a_pause_is_seen_right_after_an_outage_of_vault(monkeypatch, error, is_r
         requests, "read_kv_version_metadata", Mock(side_effect=[error, NO_VERSIONS])
     )
     monkeypatch.setattr(requests, "FRESH_READ_TIMEOUT", 60.0)
-    watcher = RequestWatcher(Mock(), Mock(), Mock)
+    watcher = RequestPathWatcher(Mock(), Mock(), Mock)
     with watcher.watching(lambda: None):
         assert watcher.latest(fresh=True) is error
         assert watcher.latest(fresh=True) is (NO_VERSIONS if is_read_again else error)

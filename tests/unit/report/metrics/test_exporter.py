@@ -25,13 +25,13 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.cycle.unchecked import UncheckedCause
+from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.vault.view import NOT_READ_YET
-from bridge.model.versions.labels import GOOD, QUARANTINE, REMADE, ROLL, labels_of
+from bridge.model.versions.labels import GOOD, QUARANTINE, REMADE, ROLL, identity_labels
 from bridge.model.versions.names import rotation_name
 from bridge.report.http.answers import BridgeState
 from bridge.report.metrics import exporter
@@ -172,7 +172,7 @@ def _create(**labels: str) -> Outcome:
         identity=identity(2),
         content=wanted("db").content,
         docker_name="db_v2",
-        labels=labels_of("default", "db", identity(2)) | labels,
+        labels=identity_labels("default", "db", identity(2)) | labels,
         reason=Reason.NEW_VERSION,
         why="",
     )
@@ -365,7 +365,9 @@ def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge
     assert report.plan
     report = replace(
         report,
-        plan=with_reasons_for_skipped_precheck(report.plan, {"db": UncheckedCause.NO_PASSWORD}),
+        plan=with_reasons_for_skipped_precheck(
+            report.plan, {"db": WhyCredentialIsUnchecked.NO_PASSWORD}
+        ),
     )
     bridge.metrics.observe(report)
     bridge.known = replace(bridge.known, report=report, seen=report)

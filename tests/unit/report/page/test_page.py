@@ -28,12 +28,12 @@ from bridge.model.versions.labels import (
     ROLE,
     ROLL,
     UNUSED,
-    labels_of,
+    identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.report.http.answers import BridgeState
 from bridge.report.page import ALL_DETAILS, page_of, read_query
-from bridge.report.page.render import headers, render_page, status_page
+from bridge.report.page.render import render_page, security_headers, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import vault_ui_url
 from bridge.report.page.times import ago, relative_time, two_unit_duration
@@ -361,7 +361,7 @@ def _version(
     source: Any, number: int, created: float, born: str = ROLE_PATH_CREATED, **labels: str
 ) -> SecretVersion:
     identity = Identity(source, born, number, timestamp(created))
-    all_labels = labels_of("default", "db", identity) | labels
+    all_labels = identity_labels("default", "db", identity) | labels
     version = SecretVersion.read(
         DockerSecret(f"id{number}", f"db_v{number}", created + 2, all_labels)
     )
@@ -496,7 +496,9 @@ def test_the_policy_allows_the_pages_own_style_and_script_alone(tag: str) -> Non
         rf"<{tag}>(.*?)</{tag}>", html(page_scenes.fine().bridge_state()), re.DOTALL
     )
     digest = base64.b64encode(hashlib.sha256(content.encode()).digest()).decode()
-    policy = dict(part.split(" ", 1) for part in headers()["content-security-policy"].split("; "))
+    policy = dict(
+        part.split(" ", 1) for part in security_headers()["content-security-policy"].split("; ")
+    )
     assert policy[f"{tag}-src"] == f"'sha256-{digest}'"
     assert policy["default-src"] == "'none'"
     assert "unsafe" not in " ".join(policy.values())

@@ -73,11 +73,11 @@ def test_a_refused_token_counts_as_dead_once_it_is_replaced(login: Login, http: 
     login.forget(first)
     second = login.token()
     http.lookups = 0  # each login tries its token
-    assert login.is_dead(first)
+    assert login.is_token_invalid(first)
     assert http.lookups == 0
     login.forget(first)
     assert login.current_token == second
-    assert not login.is_dead(second)
+    assert not login.is_token_invalid(second)
     assert http.lookups == 1
 
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from bridge.servers.vault.http import HEAD_START, RateLimit
+from bridge.servers.vault.http import URGENT_HEAD_START_SECONDS, RateLimit
 
 
 class _Clock:
@@ -54,7 +54,7 @@ def test_no_second_has_more_than_max_rps(max_rps: float) -> None:
 def test_a_busy_cycle_gets_most_requests_and_starves_no_poll() -> None:
     urgent, *polls = map(len, _send_times(50.0, [True, False, False, False, False]))
     assert urgent > sum(polls)
-    assert min(polls) > 20 / (2 * HEAD_START)
+    assert min(polls) > 20 / (2 * URGENT_HEAD_START_SECONDS)
 
 
 def test_nothing_is_urgent_after_a_quota_has_refused_a_command() -> None:
