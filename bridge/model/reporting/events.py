@@ -194,7 +194,7 @@ EVENTS: Mapping[Event, EventDefinition] = {
     ),
     Event.CONVERGED: EventDefinition("info", "one service has converged on a version", _VERSION),
     Event.GOOD: EventDefinition(
-        "info", "every service runs it and has stayed up on a version", _VERSION
+        "info", "every service runs a version, and has stayed up on it", _VERSION
     ),
     Event.SET_ASIDE: EventDefinition(
         "warning",
