@@ -62,7 +62,7 @@ $(STAMP): requirements/dev.txt pyproject.toml
 
 setup: needs-test ## Install what `make test` needs: the virtual environment and, as root on Debian or Ubuntu, system packages
 
-demo: ## Watch a rotation, a rollback, and a database user replaced under logins; a few minutes
+demo: ## Watch a rotation, a rollback, and a database user replaced under logins; about two minutes
 playground: ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
 demo playground:
 	@sh demo/requirements.sh
