@@ -10,7 +10,7 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.report.vault_status.advice import KEEP_FORMER_VALUE
+from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 

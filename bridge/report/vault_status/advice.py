@@ -37,10 +37,8 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, ReasonFamily, State
 from bridge.model.versions.source import Source
 from bridge.report.next_step import sole_affected_service, with_credential_expiry_sentence
-from bridge.report.vault_status.explanation import ASK_OPERATORS
+from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE
 from bridge.sources.pki.source import PkiRole
-
-KEEP_FORMER_VALUE = "Do not revoke the former value"
 
 _RERUN_PIPELINE = "run the pipeline again"
 _OWNER_NAMES = {

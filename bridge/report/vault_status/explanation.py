@@ -11,6 +11,7 @@ from bridge.model.reasons import State
 from bridge.model.text.engine_phrases import translate_engine_phrases
 
 ASK_OPERATORS = "ask the swarm's operators to"
+KEEP_FORMER_VALUE = "Do not revoke the former value"
 
 _OLDER_FAILURE = re.compile(
     r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",
