@@ -207,6 +207,8 @@ def _estimated_update_seconds(service: Service) -> float:
 
 def _seconds_after_last_task(service: Service) -> float:
     """Return the seconds from an update's last running task until Swarm calls it completed."""
+    if service.is_job or not service.desired_tasks:
+        return 0.0
     # Swarm waits for `delay` after the last task too. Then it watches the tasks for `monitor`,
     # which it lengthens to outlast the delay.
     if service.delay >= service.monitor:

@@ -113,6 +113,10 @@ def test_the_bake_overlaps_the_wait_after_the_last_task() -> None:
     assert _duration(1, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 2 + 10 + 2 + 30
 
 
+def test_a_service_without_tasks_has_no_wait_that_shortens_its_bake() -> None:
+    assert _duration(1, Rollout(bake=30.0), desired_tasks=0, delay=10.0) == 1 + 30
+
+
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:
     services = [service_of(name, "db_v1") for name in ("api", "worker")]
     world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], services)
