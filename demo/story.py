@@ -110,8 +110,9 @@ class Story:
         return names == [self.scene.secret] * self.scene.replicas[service]
 
     def fail(self, version: int) -> bool:
-        """Write a value on which the tasks crash; return whether it fails and is rolled back."""
+        """Write a value on which the tasks crash; return whether it fails on one service alone."""
         self.narrator.headline("A bad value: the new task exits, and the service is rolled back")
+        self._updates.clear()
         self._write(version, "wrong")
         scene = self.scene
         eventually(lambda: version in self._set_aside, ROTATION_TIMEOUT)
@@ -122,7 +123,8 @@ class Story:
         self._observe_all()
         code = self.narrator.run("vault-bridge", "wait", f"{MOUNT}/{PATH}")
         self.narrator.show_status_in_vault(scene.secret)
-        return code == Exit.ROLL_FAILED and self._all_tasks_read(version - 1)
+        failed_once = code == Exit.ROLL_FAILED and len(self._updates) == 1
+        return failed_once and self._all_tasks_read(version - 1)
 
     # --- rotating --------------------------------------------------------------------------------
 
