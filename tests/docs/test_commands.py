@@ -95,8 +95,8 @@ def test_the_demo(tmp_path: Path) -> None:
         ["make", "demo"], cwd=ROOT, capture_output=True, text=True, check=False, timeout=800
     )
     assert result.returncode == 0, result.stdout + result.stderr
-    assert "shop_api: 1 update; at least 2 of 2 tasks ran" in result.stdout
-    assert "3 tasks restarted; 3 of 3 read v2" in result.stdout
+    assert "shop_api got 1 update, and never had fewer than 2 running tasks" in result.stdout
+    assert "3 tasks restarted, and 3 of 3 read v2" in result.stdout
     assert "v3 failed on shop_" in result.stdout.partition("$ vault kv get")[2]
     for line in ("PostgreSQL accepts both users", "PostgreSQL has dropped", ", 0 were refused"):
         assert line in result.stdout
