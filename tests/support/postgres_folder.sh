@@ -12,5 +12,9 @@ is_open_to_all() {
 initdb=$(printf '%s\n' "${1:-/usr/lib/postgresql}"/*/bin/initdb | sort -V | tail -n 1)
 [ -x "$initdb" ] || initdb=$(command -v initdb) || exit 1
 folder=$(dirname "$(readlink -f "$initdb")")
-[ -x "$folder/postgres" ] && is_open_to_all "$folder" || exit 1
+[ -x "$folder/postgres" ] || exit 1
+if ! is_open_to_all "$folder"; then
+	echo "PostgreSQL does not run as root, and other users cannot enter $folder. Install it elsewhere, as in /opt." >&2
+	exit 1
+fi
 echo "$folder"
