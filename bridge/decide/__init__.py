@@ -72,8 +72,8 @@ has_recent_failures                 One failure on the     last 10 min     No ol
                                     secret's version
                                     explains.
 
-TaskHistory.keeps_exiting_on        Repeated exits with 0  last 10 min     The version does not
-                                    of a service that is                   become good.
+TaskHistory                         Repeated exits with 0  last 10 min     The version does not
+.keeps_exiting_with_0_on_version    of a service that is                   become good.
                                     only guessed to be a
                                     server.
 
