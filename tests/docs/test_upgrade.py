@@ -50,7 +50,6 @@ sh setup.sh
 _PICKY = f"""\
 docker service create --name picky --secret db_password --no-resolve-image --endpoint-mode dnsrr \\
   --stop-signal KILL {IMAGE} sh -c '! grep -q bad /run/secrets/db_password && exec sleep 1d'
-vault-bridge sync
 """
 
 _SLOW = f"""\
