@@ -1,7 +1,7 @@
 """Measures the rotation of one secret in ten services that have the README's settings.
 
 The bridge runs with its default bake, and reads the path every second. The control is
-``docker service update``, typed for one of the same services after the other. It takes 15 minutes.
+``docker service update``, typed for one of the same services after the other. It takes 13 minutes.
 """
 
 from __future__ import annotations
