@@ -90,4 +90,5 @@ def test_a_seal_and_a_removed_entry_are_announced_before_logins_fail(site):  # n
     dsn = urlsplit(installation.file("shop_dsn"))
     assert installation.postgres.login_error(dsn.username, unquote(dsn.password), database="shop")
     eventually(lambda: "no longer valid" in status(installation, 3)["message"], seconds=300)
-    assert "no longer valid" in sh("vault-bridge list", 3)
+    # `status` has asked Vault itself. `list` shows what the bridge found at its last poll.
+    eventually(lambda: "no longer valid" in sh("vault-bridge list", 3))
