@@ -150,7 +150,8 @@ def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
     for condition in report.plan.conditions:
         problems.update(_degraded_service_problems(condition))
         problems.update(_overdue_problems(condition))
-    for problem, description in _problems_from_holds(report.plan, problems):
+    failed = [problem for problem in problems if problem.place.event == Topic.FAILED]
+    for problem, description in _problems_from_holds(report.plan, failed):
         problems.setdefault(problem, description)
     problems.update(_stale_deploy_problems(report.plan))  # last, so that a warning hides no hold
     return problems

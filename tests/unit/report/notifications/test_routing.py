@@ -160,6 +160,18 @@ def test_holds_caused_by_a_failure_send_no_further_message() -> None:
     assert watched.after(1000, plan) == []
 
 
+def test_overdue_message_does_not_replace_that_of_a_held_rollout() -> None:
+    """The service that failed is gone, so only the hold tells why the rotation stands still."""
+    watched = Watched()
+    old = condition(overdue=True, reason=Reason.OVERDUE, message="v1 in use dates from 2026")
+    elsewhere = Hold(
+        secret="db", reason=Reason.FAILED_ELSEWHERE, message="not begun", service="worker"
+    )
+    plan = replace(FINE, conditions=(old,), holds=(elsewhere,))
+    assert titles(watched.after(1, plan)) == ["Overdue for rotation: db (Overdue)"]
+    assert titles(watched.after(1000, plan)) == ["Held: db (FailedElsewhere)"]
+
+
 def test_later_failures_share_one_message_after_the_interval() -> None:
     watched = Watched()
     assert titles(watched.after(1, failed("a"))) == ["Roll failed: a (RollFailed)"]
