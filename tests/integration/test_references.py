@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from hypothesis import Phase, given, seed, settings
 
+from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Reference
 from tests.support.lab import Lab
 from tests.support.references import CASES, Case, assert_changed_as_configured
@@ -232,7 +233,9 @@ def test_engine_accepts_the_references_that_the_fakes_accept(lab: Lab) -> None:
     with lab.loop() as loop:
         plan, finished = loop.sync(90)
     assert finished
-    held = {hold.service for hold in plan.holds}
+    # `HandMadeInUse` names a file that stays. The service's mirrored files must move all the same.
+    held = {hold.service for hold in plan.holds if hold.reason != Reason.HAND_MADE_IN_USE}
+    reported = {hold.service for hold in plan.holds if hold.reason == Reason.HAND_MADE_IN_USE}
     assert 0 < len(held) < len(cases)
     for number, case in enumerate(cases):
         service = lab.name(f"s{number}")
@@ -241,6 +244,9 @@ def test_engine_accepts_the_references_that_the_fakes_accept(lab: Lab) -> None:
         assert_changed_as_configured(
             case, tuple(_logical(lab, ref) for ref in after), held=service in held
         )
+        if service not in held:
+            keeps_hand_made = any(ref.secret_name == lab.name("db") for ref in after)
+            assert (service in reported) == keeps_hand_made
 
 
 def _sample(count: int) -> list[Case]:
