@@ -24,7 +24,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "44af99ef"
+PREVIOUS = "3f36f637"
 """The commit of the release that is upgraded."""
 
 _SECRETS = """\
