@@ -1,12 +1,14 @@
 """Measures the rotation of one secret in ten services that have the README's settings.
 
-The bridge runs with its default bake, and reads the path every second. The control is
-``docker service update``, typed for one of the same services after the other. It takes 13 minutes.
+The bridge runs with the ``rollout`` that `init` writes, and reads the path every second. It rolls
+out a good value, and then a typo while a client asks all services. The control is
+``docker service update``, typed for one of the same services after the other. It takes 7 minutes.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import subprocess
 import sys
@@ -14,27 +16,54 @@ import time
 from collections.abc import Sequence
 from contextlib import closing
 
+import yaml
+
+from bridge.errors import Exit
 from bridge.model.text.times import parse_seconds
+from bridge.setup.first_config import Answers, config_text
 from tests.bench.subject import vault_as_init_writes
+from tests.bench.zero_downtime import SERVER, Figures, overlay_network, running_client
+from tests.support.fakes import Json
 from tests.support.lab import Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
 _NANO = 1_000_000_000
+_AFTERMATH = 40
+"""Seconds after a failure in which a further service would have had its turn."""
+
 REPLICAS = 2
 UPDATE = {"Order": "start-first", "Delay": 10 * _NANO, "Monitor": 5 * _NANO}
-HEALTH = {"Test": ["CMD-SHELL", "true"], "Interval": 2 * _NANO, "Timeout": 5 * _NANO}
+HEALTH = {
+    # Only the first probe is quick: forty probes a second would take both processors.
+    "Test": ["CMD-SHELL", "test ! -e /told || exec sleep 4; : >/told"],
+    "Interval": 2 * _NANO,
+    "Timeout": 5 * _NANO,
+}
+TYPO = "typo"
+COMMAND = ["sh", "-c", f"grep -q {TYPO} /run/secrets/db && exit 1\n{SERVER}"]
+AS_INIT_WRITES = yaml.safe_load(config_text(Answers(address="https://vault")))["rollout"]
 
 
-def _deploy(lab: Lab, names: Sequence[str]) -> None:
+def _deploy(lab: Lab, names: Sequence[str], network: str) -> None:
     """Create the services on the first version; ``plan`` knows no earlier update of them."""
     lab.secret("db", {}, alias=True)
     lab.rotate("db")
     lab.sync()
     secrets = [(lab.name("db_v1"), "db")]
     for name in names:
-        lab.service(name, replicas=REPLICAS, secrets=secrets, update=UPDATE, Healthcheck=HEALTH)
+        lab.service(
+            name,
+            replicas=REPLICAS,
+            command=COMMAND,
+            secrets=secrets,
+            update=UPDATE,
+            networks=[network],
+            Healthcheck=HEALTH,
+        )
+        lab.swarm.wait_running(lab.name(name), REPLICAS)
+    lab.service("client", replicas=1, networks=[network])
     lab.secret("db", {name: {"target": "db"} for name in names}, alias=True)
     lab.sync()
 
@@ -45,27 +74,49 @@ def _seconds_until_all_have_it(lab: Lab, names: Sequence[str], began: float) -> 
     return max(parse_seconds(task["Status"]["Timestamp"]) for task in tasks) - began
 
 
-def by_bridge(lab: Lab, names: Sequence[str], max_in_flight: int) -> tuple[float, str]:
+def _exit_code_of_wait(lab: Lab) -> int:
+    return subprocess.run(
+        [sys.executable, "-m", "bridge", "wait", f"{lab.mount}/db", "--timeout", "1h"],
+        env=lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token),
+        check=False,
+        capture_output=True,
+    ).returncode
+
+
+def by_bridge(lab: Lab, names: Sequence[str], rollout: Json) -> tuple[float, str]:
     """Return the seconds until all tasks have a new value, and a line with the other figures."""
-    rollout = {"max_in_flight": max_in_flight}
     lab.settings(vault=vault_as_init_writes(lab), rollout=rollout, poll={}, retain={})
     lab.rotate("db")
     estimate = lab.json("plan", code=None)["estimated_seconds"]
     bridge = lab.start()
     bridge.wait_for("mirrored")
     began = parse_seconds(bridge.lines("mirrored")[0]["timestamp"])
-    subprocess.run(
-        [sys.executable, "-m", "bridge", "wait", f"{lab.mount}/db", "--timeout", "1h"],
-        env=lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token),
-        check=True,
-        capture_output=True,
-    )
+    assert _exit_code_of_wait(lab) == Exit.DONE
     confirmed = time.time() - began
     first = bridge.lines("rolling")[0]["service"].removeprefix(lab.prefix)
     assert bridge.stop() == 0
     return _seconds_until_all_have_it(lab, names, began), (
         f"the first service after {_seconds_until_all_have_it(lab, [first], began):.0f} s;"
-        f" `wait` exited after {confirmed:.0f} s, and `plan` had estimated {estimate} s"
+        f" `wait` exited after {confirmed:.0f} s, and `plan` had estimated {estimate} s,"
+        f" {estimate / confirmed - 1:+.0%}"
+    )
+
+
+def with_a_typo(lab: Lab, names: Sequence[str]) -> str:
+    """Return a line on how far a value gets on which every task crashes."""
+    lab.settings(rollout=AS_INIT_WRITES)
+    before = {name: lab.swarm.service(lab.name(name))["Version"] for name in names}
+    bridge = lab.start()
+    with running_client(lab, lab.swarm, names) as client:
+        lab.vault.write(lab.mount, "db", password=TYPO)
+        assert _exit_code_of_wait(lab) == Exit.ROLL_FAILED
+        time.sleep(_AFTERMATH)
+        figures = Figures(**json.loads(client.communicate(timeout=30)[0]))
+    assert bridge.stop() == 0
+    reached = sum(lab.swarm.service(lab.name(name))["Version"] != before[name] for name in names)
+    return (
+        f"it reached {reached} of {len(names)} services;"
+        f" {figures.failed} of {figures.requests} requests failed {dict(figures.failures) or ''}"
     )
 
 
@@ -91,20 +142,29 @@ def main() -> None:
     """Measure, and print a line for each way to rotate."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--services", type=int, default=10)
-    names = [f"api{number}" for number in range(parser.parse_args().services)]
+    parser.add_argument(
+        "--defaults", action="store_true", help="also one service at a time: 36 s more for each"
+    )
+    options = parser.parse_args()
+    names = [f"api{number}" for number in range(options.services)]
+    settings = {"as `init` writes": AS_INIT_WRITES}
+    if options.defaults:
+        settings["the defaults"] = {}
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
     ):
         vault.start()
-        with closing(Lab(directory.path, swarm, vault)) as lab:
-            _deploy(lab, names)
-            results = {limit: by_bridge(lab, names, limit) for limit in (1, 3)}
+        with closing(Lab(directory.path, swarm, vault)) as lab, overlay_network(lab) as net:
+            _deploy(lab, names, net)
+            results = {title: by_bridge(lab, names, keys) for title, keys in settings.items()}
+            typo = with_a_typo(lab, names)
             control = by_hand(lab, names)
     print(f"by hand: all tasks have the value after {control:.0f} s")
-    for limit, (seconds, details) in results.items():
-        print(f"max_in_flight {limit}: {seconds:.0f} s, {seconds / control:.2f} x; {details}")
+    for title, (seconds, details) in results.items():
+        print(f"{title}: {seconds:.0f} s, {seconds / control:.2f} x; {details}")
+    print(f"a typo: {typo}")
 
 
 if __name__ == "__main__":

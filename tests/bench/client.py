@@ -1,7 +1,7 @@
 """A client that cannot hide a failure: each request resolves the name again and is sent once.
 
-It runs standalone in a container's network namespace: ``client.py NAME``. It prints ``begun`` after
-the first good answer, and its results as JSON when its input closes.
+It runs standalone in a container's network namespace: ``client.py NAME...``. It asks the services
+in turn, prints ``begun`` once each has answered, and its results as JSON when its input closes.
 """
 
 from __future__ import annotations
@@ -76,16 +76,17 @@ def begin(name: str) -> None:
         time.sleep(INTERVAL)
 
 
-def main(name: str) -> None:
+def main(names: list[str]) -> None:
     """Send requests until the input closes."""
-    begin(name)
+    for name in names:
+        begin(name)
     print("begun", flush=True)
     requests, gap, last = 0, 0.0, time.monotonic()
     failures: Counter[str] = Counter()
     input_closed = False
     while not input_closed:
         began = time.monotonic()
-        error = request(name)
+        error = request(names[requests % len(names)])
         now = time.monotonic()
         requests += 1
         gap = max(gap, now - last)
@@ -99,4 +100,4 @@ def main(name: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1:])

@@ -10,7 +10,7 @@ import argparse
 import json
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,7 +23,7 @@ from tests.support.swarm import SLEEPER, PrivateSwarm
 from tests.support.vault import VaultServer
 
 _NANO = 1_000_000_000
-_SERVER = """\
+SERVER = """\
 mkdir /www
 echo well > /www/index.html
 trap "sleep 0.5; exit 0" TERM
@@ -80,14 +80,14 @@ class Figures:
 
 def measure(lab: Lab, swarm: PrivateSwarm, case: Case, rotations: int = 1) -> Figures:
     """Rotate a service's secret in Vault under load, with a running bridge."""
-    with _network(lab) as network:
+    with overlay_network(lab) as network:
         lab.secret("db", {"web": {"target": "db"}})
         value = lab.rotate("db")
         lab.sync()
         lab.service(
             "web",
             replicas=case.replicas,
-            command=["sh", "-c", _SERVER],
+            command=["sh", "-c", SERVER],
             secrets=[(lab.name("db_v1"), "db")],
             update={"Order": case.order},
             networks=[network],
@@ -99,7 +99,7 @@ def measure(lab: Lab, swarm: PrivateSwarm, case: Case, rotations: int = 1) -> Fi
         swarm.wait_running(lab.name("client"), 1)
         bridge = lab.start()
         bridge.wait_for("good", docker_secret=lab.name("db_v1"))
-        with _client(lab, swarm) as client:
+        with running_client(lab, swarm, ["web"]) as client:
             for version in range(2, rotations + 2):
                 value = lab.rotate("db")
                 bridge.wait_for("good", docker_secret=lab.name(f"db_v{version}"))
@@ -111,10 +111,13 @@ def measure(lab: Lab, swarm: PrivateSwarm, case: Case, rotations: int = 1) -> Fi
 
 
 @contextmanager
-def _client(lab: Lab, swarm: PrivateSwarm) -> Iterator[subprocess.Popen[str]]:
+def running_client(
+    lab: Lab, swarm: PrivateSwarm, services: Sequence[str]
+) -> Iterator[subprocess.Popen[str]]:
     """Run the client inside the network; it exits when its input closes or the engine stops."""
     (task,) = swarm.tasks(lab.name("client"))
-    program = [sys.executable, "-I", str(Path(__file__).with_name("client.py")), lab.name("web")]
+    program = [sys.executable, "-I", str(Path(__file__).with_name("client.py"))]
+    program += map(lab.name, services)
     with subprocess.Popen(
         ["setpriv", "--pdeathsig", "KILL", "--", *swarm.in_network_of(task), *program],
         stdin=subprocess.PIPE,
@@ -127,7 +130,7 @@ def _client(lab: Lab, swarm: PrivateSwarm) -> Iterator[subprocess.Popen[str]]:
 
 
 @contextmanager
-def _network(lab: Lab) -> Iterator[str]:
+def overlay_network(lab: Lab) -> Iterator[str]:
     """Yield an overlay network, and afterwards remove it with the lab's services."""
     name = lab.name("net")
     network = lab.swarm.call("POST", "/networks/create", {"Name": name, "Driver": "overlay"})
