@@ -48,7 +48,8 @@ poll:
   # trigger: {mount: secret, path: bridge-trigger}   # read every second; a write to this path starts a poll
 
 rollout:
-  max_in_flight: 1          # how many services are updated at the same time
+  max_in_flight: 1          # how many services are updated at the same time; `init` writes 5
+  start_with_one: false     # or true, as `init` writes: a new version goes to one service first
   settle: 0s                # wait this long for further changes, to roll them out in one update
   settle_max: 5m            # the longest delay that `settle` may cause
   # bake: 30s               # how long all tasks must stay up on a new version; one must outlast its health check

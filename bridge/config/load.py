@@ -262,6 +262,7 @@ def _build_desired_state(
         rollout=Rollout(
             max_in_flight=in_flight if isinstance(in_flight, int) else 1,
             part_in_flight=in_flight if isinstance(in_flight, float) else 0.0,
+            starts_with_one=rollout.start_with_one,
             waves=_build_waves(rollout),
             settle=rollout.settle,
             settle_max=rollout.settle_max,

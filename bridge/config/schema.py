@@ -328,6 +328,10 @@ class Rollout(Model):
     services whose secrets are being rolled out, and means at least one. The next service starts
     once one has converged, without waiting for `bake`: use `canary` or `waves` for that.
     """
+    start_with_one: bool = False
+    """Whether only one service at a time gets a new version, until one has finished its update and
+    runs a task on it. After that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
+    `init` writes `true`, with `max_in_flight: 5`."""
     settle: Duration = 0.0
     """How long to wait for further changes, so that they are rolled out in one update."""
     settle_max: Duration = 300.0

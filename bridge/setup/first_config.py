@@ -142,7 +142,8 @@ rollout:
                             # so that it runs again only at the next deploy (default: hold)
   guess_workers: false      # tasks that exit with 0 confirm a version only if their service
                             # has `kind: worker` (default: true)
-#   max_in_flight: 1        # how many services are updated at the same time
+  start_with_one: true      # a new version goes to one service first (default: false)
+  max_in_flight: 5          # how many services are then updated at the same time (default: 1)
 #   bake: 30s               # how long all tasks must stay up; one must outlast its health check
 #   timeout: 10m            # a rollout fails after this long without progress
 #   on_failure: service     # roll back only the service that failed; `all` rolls back every service

@@ -103,7 +103,7 @@ class BridgeStack:
         )
         assert result.returncode == 0, result.stderr
         quick = "\nretain: {versions: 2, min_age: 0s}\n"
-        quick += "rollout:\n  bake: 1s\n  max_in_flight: 3\n"
+        quick += "rollout:\n  bake: 1s\n"
         text = config.read_text().replace("\npoll:\n", "\npoll:\n  interval: 500ms\n")
         config.write_text(text.replace("\nrollout:\n", quick))
 

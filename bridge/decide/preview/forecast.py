@@ -8,14 +8,13 @@ own observation.
 
 from __future__ import annotations
 
-import heapq
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from math import ceil
 
 from bridge.decide.cycle import decide
+from bridge.decide.preview.duration import estimated_seconds_for_all_rollouts
 from bridge.decide.rollout.admitting.waves import waves_for
-from bridge.model.configuration.desired import AskedBy, Desired, Rollout, wave_index_of
+from bridge.model.configuration.desired import AskedBy, Desired, wave_index_of
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -44,8 +43,7 @@ from bridge.model.stored.docker_secret import (
 from bridge.model.stored.leased import GenerationView, certificate_labels, lease_labels
 from bridge.model.stored.requests import REQUEST_PREFIX, read_operator_requests
 from bridge.model.swarm.by_version import with_files_of_aliases_filled_in
-from bridge.model.swarm.service import Service, UpdateState
-from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
@@ -64,12 +62,6 @@ _REVOCATION_STEPS = frozenset(
     )
 )
 
-_TASK_REPLACEMENT_SECONDS = 2.0
-"""A guess at the seconds in which Swarm stops one task and starts another, before any probe."""
-
-_TASKLESS_UPDATE_SECONDS = 1.0
-"""Seconds for which a service counts towards ``max_in_flight`` if no task is replaced."""
-
 _SecretAndService = tuple[str, str]
 """Names of a secret and of a service."""
 
@@ -85,7 +77,13 @@ def forecast_changes(
     world, plan = _simulate_adoptions(desired, world, plan, memory, now)
     at_once = _without_rollout_limits(desired, len(world.swarm.services))
     next_world = simulate_plan(desired.instance, world, plan, now)
-    next_world, next_plan = _simulate_requests(_without_waves(at_once), next_world, memory, now)
+    unlimited = _without_waves(at_once)
+    next_world, next_plan = _simulate_requests(unlimited, next_world, memory, now)
+    followers: set[str] = set()
+    if desired.rollout.starts_with_one:
+        followers = _services_waiting_for_first_service(
+            unlimited, next_world, next_plan, memory, now
+        )
     stuck = _holds_waiting_for_blocked_wave(at_once, next_world, memory, now)
     changes = assign_waves(_changes_to_show(plan, next_plan, world.swarm, stuck), desired)
     rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
@@ -100,7 +98,10 @@ def forecast_changes(
         waiting=tuple(_conditions_of_waiting_secrets(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_notices_for_held_secrets(plan)),
         conditions=plan.conditions,
-        duration=_estimated_seconds_for_all_rollouts(changes, world.swarm, desired.rollout),
+        duration=estimated_seconds_for_all_rollouts(
+            changes, world.swarm, desired.rollout, followers
+        ),
+        starts_with_one=any(change.id in followers for change in changes),
     )
 
 
@@ -144,10 +145,16 @@ def _simulate_requests(
 def _without_rollout_limits(desired: Desired, services: int) -> Desired:
     """Return the configuration changed so that no service has to wait its turn for an update.
 
-    ``max_in_flight`` is raised above ``services``, the number of services, and the delay
-    ``rollout.settle`` becomes 0.
+    ``max_in_flight`` is raised above ``services``, the number of services, ``start_with_one`` is
+    off, and the delay ``rollout.settle`` becomes 0.
     """
-    rollout = replace(desired.rollout, max_in_flight=services + 1, part_in_flight=0.0, settle=0.0)
+    rollout = replace(
+        desired.rollout,
+        max_in_flight=services + 1,
+        part_in_flight=0.0,
+        starts_with_one=False,
+        settle=0.0,
+    )
     return replace(desired, rollout=rollout)
 
 
@@ -166,54 +173,20 @@ def _holds_waiting_for_blocked_wave(
     return {(h.secret, h.service): h for h in waiting if h.reason == Reason.WAITING_FOR_WAVE}
 
 
-# --- the duration ---------------------------------------------------------------------------------
+def _services_waiting_for_first_service(
+    desired: Desired, world: World, plan: Plan, memory: Memory, now: float
+) -> set[str]:
+    """Return the ids of the services that ``start_with_one`` would take out of a plan.
+
+    Args:
+        desired: The configuration without any limit, from which ``plan`` was decided.
+    """
+    limited = replace(desired, rollout=replace(desired.rollout, starts_with_one=True))
+    return _updated_service_ids(plan) - _updated_service_ids(decide(limited, world, memory, now))
 
 
-def _estimated_seconds_for_all_rollouts(
-    changes: Iterable[Change], swarm: SwarmView, rollout: Rollout
-) -> float:
-    """Estimate the seconds until all rollouts have baked, if none fails or is held."""
-    rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    max_in_flight = rollout.max_services_in_flight(len(rolls))
-    waves = group_by_key((roll.wave, swarm.service_by_id[roll.id]) for roll in rolls)
-    duration = 0.0
-    for services in waves.values():
-        # Each service takes the first slot of ``max_in_flight`` that becomes free.
-        free_at = [0.0] * min(max_in_flight, len(services))
-        baked_at = 0.0
-        for service in services:
-            settled_at = free_at[0] + _estimated_update_seconds(service)
-            heapq.heapreplace(free_at, settled_at)
-            # The bake begins with the last task, while Swarm's update is still unfinished.
-            bake = rollout.bake_and_proof_seconds(service.unhealthy_after)
-            baked_at = max(
-                baked_at, settled_at + max(0.0, bake - _seconds_after_last_task(service))
-            )
-        duration += baked_at
-    return duration
-
-
-def _estimated_update_seconds(service: Service) -> float:
-    """Estimate for how many seconds a service's update counts towards ``max_in_flight``."""
-    if service.is_job or not service.desired_tasks:
-        return _TASKLESS_UPDATE_SECONDS
-    latest = service.update_completed - service.update_started
-    if service.update == UpdateState.COMPLETED and latest >= service.monitor:
-        return latest  # an update shorter than the monitor period would have replaced no task
-    batches = ceil(service.desired_tasks / (service.parallelism or service.desired_tasks))
-    start = _TASK_REPLACEMENT_SECONDS + service.probe_interval
-    return batches * start + (batches - 1) * service.delay + _seconds_after_last_task(service)
-
-
-def _seconds_after_last_task(service: Service) -> float:
-    """Return the seconds from an update's last running task until Swarm calls it completed."""
-    if service.is_job or not service.desired_tasks:
-        return 0.0
-    # Swarm waits for `delay` after the last task too. Then it watches the tasks for `monitor`,
-    # which it lengthens to outlast the delay.
-    if service.delay >= service.monitor:
-        return 2 * service.delay + 1
-    return service.delay + service.monitor
+def _updated_service_ids(plan: Plan) -> set[str]:
+    return {a.service_id for chain in plan.chains for a in chain if isinstance(a, RollService)}
 
 
 # --- simulating a plan ----------------------------------------------------------------------------

@@ -76,7 +76,7 @@ class IncrementalPlanner:
 
     @property
     def queued_service_count(self) -> int:
-        """The number of services whose update waits only for a free slot of ``max_in_flight``."""
+        """The number of services whose update waits only for the updates of other services."""
         return len(self._queue)
 
     def clear_cache(self) -> None:
@@ -208,12 +208,19 @@ class IncrementalPlanner:
         ``max_in_flight + 1`` services are added. At least one of them must go on waiting, and so
         must all services behind it in the queue. Those therefore need no new decision.
         """
-        changed = group.services
-        positions = (position for name, position in self._queue.items() if name not in changed)
-        first = heapq.nsmallest(inputs.rollout.max_in_flight + 1, positions)
-        if not first:
-            return group
-        return group | self._group_of(service_key(name) for *_, name in first)
+        included = set(group.services)
+        queue = [position for name, position in self._queue.items() if name not in included]
+        heapq.heapify(queue)
+        first: list[Key] = []
+        while queue and len(first) <= inputs.rollout.max_in_flight:
+            *_, name = heapq.heappop(queue)
+            if name in included:
+                continue
+            first.append(service_key(name))
+            if inputs.rollout.starts_with_one:
+                # The rest of its group may wait for it, and leave their places to later services.
+                included.update(self._group_of([service_key(name)]).services)
+        return group | self._group_of(first) if first else group
 
     # --- deciding ---------------------------------------------------------------------------------
 

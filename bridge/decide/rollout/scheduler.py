@@ -6,6 +6,9 @@ credential is queued as a repair too.
 
 The limit protects healthy tasks. So a service that is down is updated at once, and its repair does
 not count towards the limit.
+
+With ``start_with_one``, a routine update may also wait although a place is free: see
+``first_service.py``.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from collections.abc import Sequence
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.admitting.waves import waves_for
+from bridge.decide.rollout.first_service import FirstServices
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
@@ -41,6 +45,9 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
+    first_services = None
+    if ready and context.rollout.starts_with_one:
+        first_services = FirstServices(rollouts, in_flight, _unanswered_service_ids(context))
 
     chains: list[Chain] = []
     for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
@@ -50,6 +57,8 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             why = _why_waiting_for_max_in_flight(
                 rollout, repairs if _is_next_update_a_repair(rollout) else in_flight, limit
             )
+            if not why and first_services and _is_next_update_routine(rollout):
+                why = first_services.why_waiting(rollout) or ""
             if why and rollout.service.id not in in_flight:
                 rollout.queue_position = _update_priority(rollout, first)
         if why:
@@ -61,6 +70,8 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             in_flight.add(rollout.service.id)
             if _is_next_update_a_repair(rollout):
                 repairs.add(rollout.service.id)
+            if first_services:
+                first_services.add_update(rollout)
     return tuple(chains)
 
 
@@ -102,6 +113,11 @@ def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
         b.is_rollback or b.damage or b.may_end_outage or b.has_invalid_credential
         for b in rollout.ready
     )
+
+
+def _is_next_update_routine(rollout: ServiceRollout) -> bool:
+    """Return whether the service's next update waits for all others, and not only for repairs."""
+    return not (_is_next_update_a_repair(rollout) or _never_waits(rollout))
 
 
 def _is_running_update_a_repair(rollout: ServiceRollout) -> bool:
@@ -148,14 +164,18 @@ def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> in
     return context.rollout.max_services_in_flight(len(concerned))
 
 
-def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
-    """Return the ids of the services that count towards ``max_in_flight``."""
-    # An update whose answer was lost may still take effect (I13).
-    unanswered = {
+def _unanswered_service_ids(context: Context) -> set[str]:
+    """Return the ids of the services whose update got no answer, and may yet take effect (I13)."""
+    return {
         service_id_in_backoff_key(key)
         for key, backoff in context.memory.backoffs.items()
         if backoff.unknown and context.now < backoff.until + LOST_WRITE_WINDOW
     }
+
+
+def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
+    """Return the ids of the services that count towards ``max_in_flight``."""
+    unanswered = _unanswered_service_ids(context)
     in_flight = set()
     for rollout in rollouts:
         unwritten_failure = rollout.status.changes and rollout.verdict_pending
@@ -232,13 +252,9 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
 
 def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
     """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
-    if rollout.frees_alias:
-        return ""  # all services leave the alias in one cycle
-    message = f"waiting for other services to finish, since max_in_flight is {limit}"
-    if _has_no_working_task(rollout):
+    if _never_waits(rollout):
         return ""
-    if rollout.rolls_back and rollout.status.lacks_tasks:
-        return ""  # a service that has lost tasks is rolled back at once
+    message = f"waiting for other services to finish, since max_in_flight is {limit}"
     if rollout.service.id in in_flight:
         # An urgent rollback, or a blocked update that starts after all, can exceed the limit.
         # No further update is sent while the limit is exceeded.
@@ -246,6 +262,16 @@ def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str],
             return f"{message}, and {len(in_flight)} services are under way"
         return ""
     return message if len(in_flight) >= limit else ""
+
+
+def _never_waits(rollout: ServiceRollout) -> bool:
+    """Return whether the service's next update is sent however many others are in flight."""
+    if rollout.frees_alias:
+        return True  # all services leave the alias in one cycle
+    if _has_no_working_task(rollout):
+        return True
+    # A service that has lost tasks is rolled back at once.
+    return rollout.rolls_back and rollout.status.lacks_tasks
 
 
 def _has_no_working_task(rollout: ServiceRollout) -> bool:

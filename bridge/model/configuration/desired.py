@@ -463,6 +463,8 @@ class Rollout:
         services: The rules for single services. For each field, the first matching rule that sets
             the field applies.
         guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
+        starts_with_one: Whether only one service at a time gets a version, until some service has
+            finished its update to it.
         is_bake_set: Whether the configuration file sets ``bake``. The digest omits this flag, so
             that plan files of earlier releases still match.
     """
@@ -481,6 +483,7 @@ class Rollout:
     scales_finished_jobs: bool = False
     services: tuple[ServiceRule, ...] = ()
     guesses_workers: bool = True
+    starts_with_one: bool = False
     is_bake_set: bool = field(default=False, repr=False)
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
@@ -608,6 +611,7 @@ class Desired:
             ", skips_unchanged=False",
             ", scales_finished_jobs=False, services=()",
             ", guesses_workers=True",
+            ", starts_with_one=False",
             ", aliases=()",
             ", alias=False",
             ", every=60.0",

@@ -107,6 +107,7 @@ class Forecast:
         notices: Information that requires no action.
         conditions: The current state of each secret.
         duration: An estimate of the seconds until all listed rollouts have baked; 0 without any.
+        starts_with_one: Whether some of these rollouts wait for a version's first service.
     """
 
     changes: tuple[Change, ...]
@@ -117,6 +118,7 @@ class Forecast:
     notices: tuple[Hold, ...]
     conditions: tuple[Condition, ...]
     duration: float = 0.0
+    starts_with_one: bool = False
 
     @property
     def counts(self) -> Mapping[str, int]:

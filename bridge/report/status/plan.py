@@ -92,6 +92,12 @@ def concurrency_sentence(forecast: Forecast, max_in_flight: int) -> str:
     return f"At most {at_once} at a time: the next one starts when Swarm has completed an update."
 
 
+def _first_service_sentence(forecast: Forecast) -> str:
+    if not forecast.starts_with_one:
+        return ""
+    return "A new version goes to one service first, and to the others once that update is done."
+
+
 def waves_sentence(forecast: Forecast) -> str:
     """Return a sentence on how waves follow one another; empty if there are none."""
     if not any(change.wave for change in forecast.changes):
@@ -122,6 +128,7 @@ def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> list[str]:
     """Return the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
     lines = (
         waves_sentence(forecast),
+        _first_service_sentence(forecast),
         concurrency_sentence(forecast, max_in_flight),
         _duration_estimate_sentence(forecast, max_in_flight),
         unchecked_values_sentence(forecast),
