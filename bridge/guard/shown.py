@@ -14,13 +14,14 @@ from bridge.model.stored.copies import read_label_copy, write_label_copy
 from bridge.model.stored.leased import lease_digest
 from bridge.model.swarm.fingerprint import (
     FINGERPRINT,
+    HASHES_BY_ENGINE_KEY,
     TEMPLATE_HASH_KEY,
     UNFORCED_TEMPLATE_HASH_KEY,
     fingerprint,
     release_hash,
     release_hash_ignoring_force,
-    template_hash_ignoring_force,
-    template_hash_without_secrets,
+    template_hashes_as_printed,
+    template_hashes_by_engine,
 )
 from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
@@ -128,7 +129,7 @@ _SERVICE = _OBJECT | {
                 **_allowlist_of_keys("Secrets", "StopGracePeriod"),
                 "Healthcheck": {
                     "Test": _redacted_health_test,
-                    **_allowlist_of_keys(*TIMINGS, "StartPeriod"),
+                    **_allowlist_of_keys(*TIMINGS, "StartPeriod", "StartInterval"),
                 },
             },
         },
@@ -143,9 +144,11 @@ _SERVICE = _OBJECT | {
 def visible_service(raw: Json) -> Json:
     """Show a service with the fingerprints of its whole spec, so that hidden changes are seen."""
     visible: Json = filter_fields(raw, _SERVICE)
+    printed = template_hashes_as_printed(raw["Spec"])
     digests = {
-        TEMPLATE_HASH_KEY: template_hash_without_secrets(raw["Spec"]),
-        UNFORCED_TEMPLATE_HASH_KEY: template_hash_ignoring_force(raw["Spec"]),
+        TEMPLATE_HASH_KEY: printed.forced,
+        UNFORCED_TEMPLATE_HASH_KEY: printed.unforced,
+        HASHES_BY_ENGINE_KEY: [list(pair) for pair in template_hashes_by_engine(raw["Spec"])],
         FINGERPRINT: fingerprint(raw["Spec"]),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)

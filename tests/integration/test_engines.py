@@ -10,6 +10,7 @@ from typing import Any
 import docker
 import pytest
 
+from tests.integration.poison import POISON
 from tests.support.engines import engine_of
 from tests.support.exchange import ExchangeableSwarm
 from tests.support.lab import ROOT, Lab
@@ -90,6 +91,42 @@ def test_replaced_engine_is_addressed_in_its_own_api_version(
         == 7
     )
     assert bridge.process.poll() is None
+
+
+@pytest.mark.engines
+@pytest.mark.parametrize("is_guarded", [False, True])
+def test_an_upgrade_during_a_rollout_is_no_deploy(
+    exchangeable: tuple[Lab, ExchangeableSwarm], is_guarded: bool
+) -> None:
+    """The newer engine prints a further field in ``Privileges``, which a stack's services have."""
+    lab, swarm = exchangeable
+    newer, api = engine_of("sid", ROOT / ".engines"), lab.name("api")
+    lab.secret("pw", {"api": {"target": "pw"}})
+    good = lab.rotate("pw")
+    lab.sync()
+    lab.service(
+        "api",
+        replicas=1,
+        command=POISON,
+        secrets=[(lab.name("pw_v1"), "pw")],
+        update={"FailureAction": "pause", "Order": "stop-first"},
+        Privileges={},
+    )
+    lab.sync()
+    lab.vault.write(lab.mount, "pw", password="poison")
+    bridge = lab.start()
+    eventually(lambda: swarm.references(api) == {"pw": lab.name("pw_v2")})
+    bridge.kill()
+    before = swarm.service(api)["Spec"]["TaskTemplate"]
+
+    swarm.exchange(newer)
+    assert swarm.service(api)["Spec"]["TaskTemplate"] != before
+    if is_guarded:
+        lab.behind_guard()
+    lab.cli("sync", code=None)
+
+    assert swarm.references(api) == {"pw": lab.name("pw_v1")}
+    eventually(lambda: swarm.read(api, "pw") == [good])
 
 
 def _with_a_new_field(spec: dict[str, Any]) -> None:

@@ -1,14 +1,35 @@
-"""Fingerprints of services and nodes, which detect a change without storing the former state."""
+"""Fingerprints of services and nodes, which detect a change without storing the former state.
+
+Engines print one stored spec differently, and managers differ during a rolling upgrade. Engine 25
+adds ``Privileges.NoNewPrivileges: false``; 29.0 and 29.1 add ``Resources.MemorySwappiness: null``.
+A template is therefore hashed without such unset fields, as Engine 20.10 prints it.
+
+Bridges and guards up to 0.9.0 hash a template as their engine prints it. Labels keep that hash, so
+that every release reads them alike, and a service matches the hash of any engine.
+"""
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
 
 FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Frame", "UnforcedFrame"
 """Keys that the guard adds to a TaskTemplate, with fingerprints of the real spec that it hides."""
+
+HASHES_BY_ENGINE_KEY = "FramesByEngine"
+"""The key under which the guard adds ``template_hashes_by_engine``."""
+
+_KEPT_IF_UNSET = frozenset(("Init", "CredentialSpec", "SELinuxContext", "Disable", "Spread"))
+"""``Init: false`` overrides the engine's default. Every engine prints the others, even if unset."""
+
+
+class TemplateHashes(NamedTuple):
+    """The hashes of a TaskTemplate without its secrets: with ``ForceUpdate``, and without it."""
+
+    forced: str
+    unforced: str
 
 
 def fingerprint(spec: Mapping[str, Any]) -> str:
@@ -17,10 +38,11 @@ def fingerprint(spec: Mapping[str, Any]) -> str:
     With the restart condition ``none``, the hash includes the replica count. A scheduler such as
     swarm-cronjob may start a run after an update was planned, and the update must not restart it.
     """
-    template = spec.get("TaskTemplate")
-    if template and FINGERPRINT in template:
+    template = spec.get("TaskTemplate") or {}
+    if FINGERPRINT in template:
         return str(template[FINGERPRINT])
-    if ((template or {}).get("RestartPolicy") or {}).get("Condition") == "none":
+    template = _without_unset_fields(template)
+    if (template.get("RestartPolicy") or {}).get("Condition") == "none":
         return _digest([template, spec.get("Mode")])
     return _digest(template)
 
@@ -30,12 +52,10 @@ def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
 
     Other modules call this the *template hash*. The bridge's own rollouts leave it unchanged.
     """
-    template = dict(spec.get("TaskTemplate") or {})
+    template = spec.get("TaskTemplate") or {}
     if TEMPLATE_HASH_KEY in template:
-        return str(template[TEMPLATE_HASH_KEY])
-    container = template.get("ContainerSpec") or {}
-    template["ContainerSpec"] = {key: container[key] for key in container if key != "Secrets"}
-    return _digest(template)
+        return template_hashes_by_engine(spec)[0].forced
+    return _digest(_without_unset_fields(_without_secrets(template)))
 
 
 def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
@@ -44,11 +64,76 @@ def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
     ``docker service update --force`` raises that counter only to restart tasks. A guard of release
     0.6.0 or older supplies only the hash with the counter, which is then returned instead.
     """
-    template = dict(spec.get("TaskTemplate") or {})
-    if UNFORCED_TEMPLATE_HASH_KEY in template:
-        return str(template[UNFORCED_TEMPLATE_HASH_KEY])
-    template.pop("ForceUpdate", None)
-    return template_hash_without_secrets({"TaskTemplate": template})
+    template = spec.get("TaskTemplate") or {}
+    if TEMPLATE_HASH_KEY in template:
+        return template_hashes_by_engine(spec)[0].unforced
+    return template_hash_without_secrets({"TaskTemplate": _without_key(template, "ForceUpdate")})
+
+
+def template_hashes_as_printed(spec: Mapping[str, Any]) -> TemplateHashes:
+    """Return the hashes of a TaskTemplate as this engine prints it, with any unset fields."""
+    template = spec.get("TaskTemplate") or {}
+    if TEMPLATE_HASH_KEY in template:
+        forced = str(template[TEMPLATE_HASH_KEY])
+        return TemplateHashes(forced, str(template.get(UNFORCED_TEMPLATE_HASH_KEY, forced)))
+    return _hashes_of(_without_secrets(template))
+
+
+def template_hashes_by_engine(spec: Mapping[str, Any]) -> list[TemplateHashes]:
+    """Return the hashes of a TaskTemplate in each form that engines print, the oldest form first.
+
+    A guard of release 0.9.0 or older supplies only those of its own engine.
+    """
+    template = spec.get("TaskTemplate") or {}
+    if HASHES_BY_ENGINE_KEY in template:
+        return [TemplateHashes(*map(str, pair)) for pair in template[HASHES_BY_ENGINE_KEY]]
+    if TEMPLATE_HASH_KEY in template:
+        return [template_hashes_as_printed(spec)]
+    return [_hashes_of(form) for form in _forms_by_engine(_without_secrets(template))]
+
+
+def _forms_by_engine(template: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    template = _without_unset_fields(template)
+    yield template  # up to Engine 24
+
+    container = template["ContainerSpec"]
+    if "Privileges" in container:
+        privileges = {"NoNewPrivileges": False, **container["Privileges"]}
+        template = {**template, "ContainerSpec": {**container, "Privileges": privileges}}
+        yield template  # since Engine 25
+
+    if "Resources" in template:
+        resources = {"MemorySwappiness": None, **template["Resources"]}
+        yield {**template, "Resources": resources}  # Engines 29.0 and 29.1
+
+
+def _without_unset_fields(value: Any) -> Any:
+    """Return JSON without the fields that are null or false, which any later engine may add.
+
+    Zeros and empty values stay. ``Delay: 0`` or ``MemorySwappiness: 0`` is not the default.
+    """
+    if isinstance(value, list):
+        return [_without_unset_fields(each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    return {
+        key: _without_unset_fields(each)
+        for key, each in value.items()
+        if (each is not None and each is not False) or key in _KEPT_IF_UNSET
+    }
+
+
+def _hashes_of(template: Mapping[str, Any]) -> TemplateHashes:
+    return TemplateHashes(_digest(template), _digest(_without_key(template, "ForceUpdate")))
+
+
+def _without_secrets(template: Mapping[str, Any]) -> dict[str, Any]:
+    container = template.get("ContainerSpec") or {}
+    return {**template, "ContainerSpec": _without_key(container, "Secrets")}
+
+
+def _without_key(fields: Mapping[str, Any], left_out: str) -> dict[str, Any]:
+    return {key: value for key, value in fields.items() if key != left_out}
 
 
 def release_hash(task_spec: Mapping[str, Any]) -> str:
@@ -68,7 +153,7 @@ def release_hash_ignoring_force(task_spec: Mapping[str, Any]) -> str:
 
 
 def _without_placement(task_spec: Mapping[str, Any]) -> dict[str, Any]:
-    return {"TaskTemplate": {key: task_spec[key] for key in task_spec if key != "Placement"}}
+    return {"TaskTemplate": _without_key(task_spec, "Placement")}
 
 
 def service_settings_hash(spec: Mapping[str, Any]) -> str:

@@ -36,10 +36,22 @@ def seconds_until_health_check_fails(container: Mapping[str, Any]) -> float:
 
 
 def probe_interval(container: Mapping[str, Any]) -> float:
-    """Return the seconds that a new task waits for its first probe; 0 without a health check."""
+    """Return the seconds between two probes; 0 without a health check."""
     if not seconds_until_health_check_fails(container):
         return 0.0
     return float(container["Healthcheck"].get("Interval") or _INTERVAL) / _NANO
+
+
+def first_probe_delay(container: Mapping[str, Any]) -> float:
+    """Return the seconds that a new task waits for its first probe; 0 without a health check.
+
+    ``StartInterval`` applies only within a start period. Its default depends on the node's engine,
+    so the usual interval is assumed without it.
+    """
+    interval = probe_interval(container)
+    if interval and start_period(container):
+        return float(container["Healthcheck"].get("StartInterval") or 0) / _NANO or interval
+    return interval
 
 
 def start_period(container: Mapping[str, Any]) -> float:

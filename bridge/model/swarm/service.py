@@ -168,6 +168,10 @@ class Service:
             ``template_hash_ignoring_force``.
         forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
             store it.
+        printed_template_hash: The hash of the template as this engine prints it; empty if that is
+            ``frame``.
+        other_template_hashes: The further hashes that a label may have for the same template, see
+            ``template_hashes_by_engine``.
         woken: The value of the label that the bridge changes to resume a hung update (``WOKEN``);
             empty if the bridge never wrote that label.
         written: When the swarm leader last wrote the service, by the leader's clock; 0 if unknown.
@@ -187,7 +191,8 @@ class Service:
             healthy; 0 without a check.
         start_period: The health check's start period in seconds. Stopping a task that was never
             healthy takes that much longer than ``unhealthy_after``.
-        probe_interval: The seconds before the health check's first probe, and between two probes.
+        probe_interval: The seconds between two probes of the health check.
+        first_probe_delay: The seconds before a new task's first probe.
         presumed_kind: Its kind by the rule of ``guess_workers: false``; None where that does not
             apply.
         parallelism: How many tasks an update replaces at once; 0 for all.
@@ -252,13 +257,21 @@ class Service:
     parallelism: int = 1
     presumed_kind: PresumedKind | None = None
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
+    printed_template_hash: str = ""
+    other_template_hashes: tuple[str, ...] = ()
+    first_probe_delay: float = 0.0
+
+    @property
+    def template_hash_to_store(self) -> str:
+        """The template hash for a label, in the form that older bridges and guards compute too."""
+        return self.printed_template_hash or self.frame
 
     def matches_template_hash(self, stored: str) -> bool:
         """Return whether only secrets have changed in the TaskTemplate since ``stored`` was taken.
 
         ``stored`` is a hash of the TaskTemplate without its secrets. An empty hash always matches.
         """
-        return stored in ("", self.frame, self.forced_template_hash)
+        return stored in ("", self.frame, self.forced_template_hash, *self.other_template_hashes)
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:

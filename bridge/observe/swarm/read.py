@@ -39,8 +39,8 @@ from bridge.model.swarm.fingerprint import (
     release_hash_ignoring_force,
     scheduler_inputs_hash,
     service_settings_hash,
-    template_hash_ignoring_force,
-    template_hash_without_secrets,
+    template_hashes_as_printed,
+    template_hashes_by_engine,
 )
 from bridge.model.swarm.finished_tasks import (
     with_completed_services_marked,
@@ -48,6 +48,7 @@ from bridge.model.swarm.finished_tasks import (
     with_global_task_counts,
 )
 from bridge.model.swarm.health_check import (
+    first_probe_delay,
     probe_interval,
     seconds_until_health_check_fails,
     start_period,
@@ -526,6 +527,9 @@ def _parse_service(raw: Json) -> Service | None:
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
     restart = policy.get("Condition")
     config, labels = spec.get("UpdateConfig") or {}, _parse_labels(spec.get("Labels"))
+    hashes, *later_hashes = template_hashes_by_engine(spec)
+    printed = template_hashes_as_printed(spec)
+    other_hashes = {each for pair in (*later_hashes, printed) for each in pair}.difference(hashes)
     return Service(
         id=_interned_string(raw["ID"]),
         name=_interned_string(spec["Name"]),
@@ -546,8 +550,10 @@ def _parse_service(raw: Json) -> Service | None:
         monitor=_nanoseconds_to_seconds(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
         delay=_nanoseconds_to_seconds(config.get("Delay") or 0),
         template=fingerprint(spec),
-        frame=template_hash_ignoring_force(spec),
-        forced_template_hash=template_hash_without_secrets(spec),
+        frame=hashes.unforced,
+        forced_template_hash=hashes.forced,
+        printed_template_hash="" if printed == hashes else printed.unforced,
+        other_template_hashes=tuple(sorted(other_hashes)),
         woken=labels.get(WOKEN, ""),
         written=_parse_epoch_seconds(raw.get("UpdatedAt")),
         setup=intern(service_settings_hash(spec)),
@@ -559,6 +565,7 @@ def _parse_service(raw: Json) -> Service | None:
         looks_like_server=_has_health_check_or_published_port(spec),
         unhealthy_after=seconds_until_health_check_fails(spec["TaskTemplate"]["ContainerSpec"]),
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
+        first_probe_delay=first_probe_delay(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
         seems_vault=seems_a_vault_server(spec),
         replicated_job="ReplicatedJob" in mode,
