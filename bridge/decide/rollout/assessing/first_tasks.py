@@ -68,7 +68,10 @@ def quarantine_on_first_task_failure(
         if failure and _has_rollback_target(rollout, version):
             at = timestamp(context.now)
             mark = Quarantine(
-                by, at, failure, tries=RetriesWithoutVerdict(frame=service.frame, at=at)
+                by,
+                at,
+                failure,
+                tries=RetriesWithoutVerdict(frame=service.template_hash_to_store, at=at),
             )
             why = f"set aside for {service.name}: {failure}"
             put = {quarantine_label_name(service.id): mark.write()}
