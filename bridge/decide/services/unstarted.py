@@ -41,10 +41,14 @@ _MISSING_IMAGE_PATTERN = re.compile(
     r"|failed to (resolve reference|pull|register layer)|manifest (for|unknown)"
     r"|no matching manifest|failed to authorize"
     r"|no match for platform|image with reference|image operating system|no basic auth credentials"
-    r'|^(unauthorized|denied|toomanyrequests):|^(get|head) "?https?://[^/]+/v2/',
+    r"|^repository \S+ not found|unexpected http status|error parsing http|unsupported media type"
+    # The error codes of registries. A code of a registry's own becomes "unknown".
+    r"|^(unauthorized|denied|toomanyrequests|unknown|unavailable|unsupported)(:|$)"
+    r"|^(name|tag|manifest|blob|digest) (unknown|invalid)"
+    r'|^(get|head) "?https?://[^/]+/v2/',
     re.IGNORECASE,
 )
-"""Older engines report only that the image is missing, Engine 29 why the pull failed."""
+"""Older engines report only that the image is missing, Engine 29.7 why the pull failed."""
 
 EXIT_WITHIN_MONITOR_MESSAGE = "a task exited with 0, as a worker does, but within `monitor`"
 """The message shown instead of a task error when Swarm rolls a worker back for exiting with 0."""
