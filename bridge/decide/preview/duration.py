@@ -89,7 +89,7 @@ def _estimated_update_seconds(service: Service) -> float:
     if service.update == UpdateState.COMPLETED and latest >= service.monitor:
         return latest  # an update shorter than the monitor period would have replaced no task
     batches = ceil(service.desired_tasks / (service.parallelism or service.desired_tasks))
-    start = _TASK_REPLACEMENT_SECONDS + service.probe_interval
+    start = _TASK_REPLACEMENT_SECONDS + service.first_probe_delay
     return batches * start + (batches - 1) * service.delay + _seconds_after_last_task(service)
 
 

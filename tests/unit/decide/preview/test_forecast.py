@@ -97,7 +97,7 @@ def test_the_duration_follows_the_places_the_waves_and_the_bake(
         ({"desired_tasks": 3, "delay": 1.0}, 3 * (2 + 1) + 5),
         ({"desired_tasks": 3, "parallelism": 2}, 2 * 2 + 5),
         ({"desired_tasks": 3, "parallelism": 0}, 2 + 5),
-        ({"desired_tasks": 2, "probe_interval": 30.0}, 2 * (2 + 30) + 5),
+        ({"desired_tasks": 2, "first_probe_delay": 30.0}, 2 * (2 + 30) + 5),
         ({"desired_tasks": 0}, 1),
         ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 190.0}, 90),
         ({"update": UpdateState.COMPLETED, "update_started": 100.0, "update_completed": 101.0}, 7),
