@@ -443,6 +443,9 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
         dates=_with_entries_replaced(before.dates, pairs_of_group(before.dates), part.dates),
         met=_with_entries_replaced(before.met, pairs_of_group(before.met), part.met),
         trials=_with_entries_replaced(before.trials, pairs_of_group(before.trials), part.trials),
+        start_delays=_with_entries_replaced(
+            before.start_delays, pairs_of_group(before.start_delays), part.start_delays
+        ),
     )
 
 

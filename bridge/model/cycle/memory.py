@@ -197,6 +197,8 @@ class Memory:
             Docker secret, or a task on a lost node, the date is 0.
         trials: How long tasks have run on versions that have an alias and are not yet good, by
             service id and version id.
+        start_delays: The seconds for which a task waited before its container started, as for its
+            image; by service id and task id. Brief waits are left out.
         values: Names of the generations whose value this process keeps for an alias.
         lives: The last known lifetime of each lease and static password, by Docker secret id.
     """
@@ -212,6 +214,7 @@ class Memory:
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
     trials: Mapping[tuple[str, str], TimeOnAliasedVersion] = field(default_factory=dict)
+    start_delays: Mapping[tuple[str, str], float] = field(default_factory=dict)
     values: frozenset[str] = frozenset()
     lives: Mapping[str, Life] = field(default_factory=dict)
 
@@ -269,6 +272,7 @@ class Memory:
             dates=_shift_times(self.dates, by),
             met=_shift_times(self.met, by),
             trials=_shifted_records(self.trials, by),
+            start_delays=self.start_delays,
             values=self.values,
             lives={key: life.shifted(by) for key, life in self.lives.items()},
         )

@@ -38,11 +38,13 @@ FULL = Memory(
     lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
+    start_delays={("s", "t"): 120.0},
     trials={("s", "a"): TimeOnAliasedVersion(earlier=4.0, current=2.0, looked=NOW - 1)},
     values=frozenset({"db_v1"}),
     lives={"i": life()},
 )
 NO_TIMES = {
+    "start_delays",
     "idle",
     "stuck",
     "earlier",
