@@ -37,7 +37,7 @@ from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT
 from bridge.sources.checks import check_capabilities, rounded_up_duration
 from bridge.sources.kind import config_keys_of
 from bridge.sources.kinds import kind_of
-from bridge.sources.kv.source import KvPath
+from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.units import ReadUnits
 
 
@@ -167,6 +167,9 @@ def _finding_for_unreadable_source(
     if not where and unreadable.reason == Reason.PATH_MISSING:
         message = f"{source} does not exist yet, which is fine: a write to it requests a rotation"
         return Finding(Level.NOTE, _other_config_keys_naming_source(source, desired), message)
+    if isinstance(source, KvPrefix) and unreadable.reason == Reason.PATH_MISSING:
+        # A tree is set up before its first secret. `check_values` reports each path that is needed.
+        return Finding(Level.WARNING, where, unreadable.message)
     message = f"{unreadable.reason}: {unreadable.message}"
     if unreadable.reason == Reason.PERMISSION_DENIED:
         message += missing_rules_suffix(*source_rules(source)[: None if where else 1])

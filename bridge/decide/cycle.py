@@ -21,6 +21,7 @@ from bridge.decide.credentials.generations import (
 )
 from bridge.decide.decision import Decision, merge_decisions
 from bridge.decide.inputs.resolve import ResolvedConfiguration, ensure_resolved
+from bridge.decide.inputs.trees import holds_and_warnings
 from bridge.decide.rollout.step import RolloutDecision, plan_rollouts
 from bridge.decide.rollout.upkeep import plan_labels_and_pruning
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
@@ -85,8 +86,9 @@ def decide_with_steps(
 
     # 6. Combine the results into the plan, with each secret's condition.
     steps = (credentials.decision, requests.decision, versions.decision, services.decision, upkeep)
+    holds, warnings = holds_and_warnings(context.unmet)
     # A stale deploy is recorded before its repair and pruning remove the traces of it.
-    decided = merge_decisions((aliases, stale, *steps, Decision(holds=context.unmet)))
+    decided = merge_decisions((aliases, stale, *steps, Decision(holds=holds, notices=warnings)))
     deadlines = credential_deadlines(generations, decided, context)
     decided += plan_expiry_alarms(deadlines, decided, context)
     decided += report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)

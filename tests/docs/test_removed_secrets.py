@@ -60,7 +60,6 @@ class Shop(Site):
         assert "only recorded" in reply
         assert "docker secret rm pr_1" in reply
         self.sh("docker secret rm pr_1")
-        self.vault.write("secret", "previews/4", key="next")  # `check` refuses an empty tree
         eventually(lambda: "pr_1_v1" not in self.swarm.secret_names(), SLOW)
 
     def rename_and_leave_the_alias(self):

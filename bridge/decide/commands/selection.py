@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
-from bridge.decide.inputs.trees import expand_trees
+from bridge.decide.inputs.trees import expand_trees, is_about_empty_tree
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import affected_names
 from bridge.model.cycle.conditions import Condition
@@ -39,9 +39,9 @@ class SecretSelection:
         """Return the selected names that a plan reports nothing about.
 
         A name counts as reported if the plan has a status for that secret, or for a tree that could
-        provide it.
+        provide it. An empty tree is known to provide no secret.
         """
-        reported = {condition.name for condition in plan.conditions}
+        reported = {c.name for c in plan.conditions if not is_about_empty_tree(c.name, c.reason)}
         return [
             name
             for name in self.names

@@ -15,19 +15,22 @@ and only they are read. The rules are:
    trees that give one path the same name, the first wins.
 5. If a tree exceeds ``max_secrets``, its mirrored paths still rotate, but no further path is
    mirrored. One hold reports that; unneeded paths get none, since there may be very many.
+6. An empty folder is only a warning, since a tree is set up before its first secret is written.
+   A needed path that is missing still has its own hold, by rule 2.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from bridge.model.configuration.desired import Desired, DesiredSecret, Tree
+from bridge.model.advice.step import Step
+from bridge.model.configuration.desired import PATH_PLACEHOLDER, Desired, DesiredSecret, Tree
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Owner, Reason
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -142,6 +145,25 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
         if hold:
             holds[hold.secret] = hold
     return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault.inferred)
+
+
+def is_about_empty_tree(name: str, reason: Reason) -> bool:
+    """Return whether a hold or a row of the status only says that a tree's folder is empty."""
+    return reason == Reason.PATH_MISSING and PATH_PLACEHOLDER in name
+
+
+def holds_and_warnings(unmet: Iterable[Hold]) -> tuple[tuple[Hold, ...], tuple[Hold, ...]]:
+    """Split the problems of trees and labels into holds, and the warnings about empty folders."""
+    holds, warnings = [], []
+    for hold in unmet:
+        if is_about_empty_tree(hold.secret, hold.reason):
+            warnings.append(replace(hold, steps=(_WRITE_FIRST_SECRET,)))
+        else:
+            holds.append(hold)
+    return tuple(holds), tuple(warnings)
+
+
+_WRITE_FIRST_SECRET = Step("write the folder's first secret", by=Owner.WRITER, optional=True)
 
 
 def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
@@ -383,7 +405,11 @@ def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -
         )
         for tree in trees
     )
-    return {hold.secret: hold for hold in holds if hold}
+    # Trees may share a pattern, and one's empty folder must not hide another's hold.
+    warnings_first = sorted(
+        filter(None, holds), key=lambda hold: not is_about_empty_tree(hold.secret, hold.reason)
+    )
+    return {hold.secret: hold for hold in warnings_first}
 
 
 def _hold_if_tree_is_unlistable_or_too_large(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
 from bridge.decide.credentials.expiry import finding_for_expiry_alarm
+from bridge.decide.inputs.trees import is_about_empty_tree
 from bridge.decide.status.refusals import (
     hold_for_refused_write,
     refused_write_blocking_next_version,
@@ -188,6 +189,8 @@ def _version_findings(row: StatusRow, context: Context) -> Iterator[StatusFindin
 def _finding_of_version_hold(hold: Hold) -> StatusFinding:
     if hold.reason in NOT_CONFIGURED:
         return hold.as_finding(Rank.UNMAPPED)
+    if is_about_empty_tree(hold.secret, hold.reason):
+        return hold.as_finding(Rank.VERSION_AWAITED, State.SYNCED)
     return hold.as_finding(Rank.VERSION_AWAITED if hold.waits else Rank.VERSION_HELD)
 
 

@@ -7,9 +7,11 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.inputs.inferred import infer_vault_view, with_mirrored_tree_secrets
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.preview.forecast import forecast_changes
+from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import CreateSecret, NoteState
 from bridge.model.cycle.conditions import Condition, Hold
@@ -26,6 +28,8 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.labels import GOOD
+from bridge.report.status.exits import exit_code
+from bridge.report.status.messages import overview_lines
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -42,6 +46,7 @@ from tests.support.builders import (
 from tests.unit.decide.inputs.tree_scenes import APPS, TREE
 
 DENIED = Unreadable(Reason.PERMISSION_DENIED, "the bridge's token may not list it")
+EMPTY = Unreadable(Reason.PATH_MISSING, "there is no path below it")
 
 
 def _desired(*trees: Tree) -> Desired:
@@ -314,10 +319,46 @@ def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None
 
 @pytest.mark.parametrize("mirror_all", [False, True])
 def test_a_missing_folder_has_no_paths(mirror_all: bool) -> None:
-    world = _previews(Unreadable(Reason.PATH_MISSING, "there is no path below it"))
+    world = _previews(EMPTY)
     assert not resolve_trees_and_labels(
         _desired(replace(TREE, mirror_all=mirror_all)), world
     ).desired.secrets
+
+
+def test_an_empty_folder_is_a_warning() -> None:
+    desired, world = _desired(), _world(EMPTY)
+    leaders = plan_of(desired, world)
+    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
+    for plan in (leaders, plan_of(desired, inferred)):
+        assert exit_code(plan) == Exit.DONE
+        assert [(c.state, c.reason) for c in plan.conditions] == [
+            (State.SYNCED, Reason.PATH_MISSING)
+        ]
+        warning, step = overview_lines(plan.conditions, plan.holds)
+        assert EMPTY.message in warning
+        assert "{path}" not in step
+
+
+def test_sync_knows_no_secret_of_an_empty_folder() -> None:
+    desired, world = _desired(), _world(EMPTY)
+    selection = SecretSelection(desired, ["shop_a"])
+    assert selection.unknown_names(plan_of(desired, world), world) == ["shop_a"]
+
+
+@pytest.mark.parametrize("service", [_api("shop_a"), _api(has=("shop_a_v1",))])
+def test_a_secret_that_an_empty_folder_lacks_is_held(service: Service) -> None:
+    secrets = [] if service.asks else [_version("a")]
+    plan = plan_of(_desired(), _world(EMPTY, [service], secrets, gone=["a"]))
+    assert _condition(plan, "shop_a").state != State.SYNCED
+    assert "shop_a" in _holds(plan)
+
+
+@pytest.mark.parametrize("order", [list, reversed])
+def test_an_empty_folder_hides_no_hold_of_a_tree_with_the_same_pattern(order) -> None:
+    other = replace(TREE, place=replace(APPS, prefix="other/"))
+    world = world_of({APPS: EMPTY, other.place: DENIED}, (), ())
+    plan = plan_of(_desired(*order([TREE, other])), world)
+    assert _holds(plan)[TREE.name].reason == Reason.PERMISSION_DENIED
 
 
 @pytest.mark.parametrize("listed", ["abc", DENIED])
