@@ -1,12 +1,13 @@
 """Writes a secret's next steps for a user who can reach Vault, but not the swarm.
 
 A step comes with a ``vault`` command wherever one exists. Otherwise it says whom to ask.
+The user may write values, but not read them. A step that needs more says so before its command.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge import encode
 from bridge.decide.commands.vault_requests import FIELDS_BY_COMMAND
@@ -41,6 +42,13 @@ from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VA
 from bridge.sources.pki.source import PkiRole
 
 _RERUN_PIPELINE = "run the pipeline again"
+_REVOKE_LEASE = ("vault", "lease", "revoke")
+_NO_CURRENT_VERSION = (
+    Reason.PATH_MISSING,
+    Reason.NO_VERSION,
+    Reason.VERSION_DELETED,
+    Reason.VERSION_DESTROYED,
+)
 _OWNER_NAMES = {
     Owner.VAULT: "Vault's administrators and the swarm's operators",
     Owner.SERVICE: "the swarm's operators",
@@ -195,6 +203,9 @@ class VaultUserAdviser:
         """Return a step's sentence with the ``vault`` command for it; None if there is none."""
         if isinstance(step.action, Command):
             return self._sentence_with_vault_request(step, step.action)
+        if isinstance(step.action, Shell) and step.action.words[:3] == _REVOKE_LEASE:
+            command = encode.shell(*step.action.words)
+            return _sentence_with_right(step, "update sys/leases/revoke/*", command)
         if self.secret is None:
             return None
         source = self.secret.source
@@ -208,12 +219,16 @@ class VaultUserAdviser:
                 text = step_sentence(step, f"{_vault_kv_command(command, source)} @fields.json")
                 if corrects and self.good:
                     restore = _vault_kv_command("rollback", source, f"-version={self.good}")
-                    good = self.condition.name_of(self.good)
-                    text += f". Or go back to {good}, unless it has leaked: `{restore}`"
+                    go_back = Step(f"go back to v{self.good}, unless it has leaked")
+                    right = f"read {source.mount}/data/{source.place}"
+                    text += f". Or {_sentence_with_right(go_back, right, restore)}"
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"
-                return step_sentence(step, _vault_kv_command("undelete", source, flag))
+                right = f"update {source.mount}/undelete/{source.place}"
+                return _sentence_with_right(
+                    step, right, _vault_kv_command("undelete", source, flag)
+                )
             case ReplaceIssuer() if isinstance(source, PkiRole):
                 return _replace_issuer_sentence(step, source)
         return None
@@ -239,7 +254,8 @@ class VaultUserAdviser:
             # Name the version, so that the request cannot approve a later, unreviewed one.
             flags += [f"version={condition.vault_version}"] if condition.vault_version else []
         name = "" if command.for_all else ",".join(command.secrets) or condition.name
-        return f"{step_sentence(step)}: {self.requests.command(command.name, name, *flags)}"
+        request = self.requests.command(command.name, name, *flags)
+        return f"{step_sentence(step)} (needs the requester's policy): {request}"
 
 
 def _reason_to_advise_on(condition: Condition, gates: list[Reason]) -> Reason | None:
@@ -260,7 +276,7 @@ def _reason_to_advise_on(condition: Condition, gates: list[Reason]) -> Reason | 
 
 def _is_path_or_version_missing_in_vault(condition: Condition) -> bool:
     reasons = {condition.reason, condition.cause, condition.root_reason}
-    return not reasons.isdisjoint((Reason.PATH_MISSING, Reason.NO_VERSION, Reason.VERSION_DELETED))
+    return not reasons.isdisjoint(_NO_CURRENT_VERSION)
 
 
 def _is_read_only_command(step: Step) -> bool:
@@ -290,7 +306,13 @@ def _replace_issuer_sentence(step: Step, role: PkiRole) -> str:
     # `vault write` would reset the role's other settings.
     path = f"{role.mount}/roles/{role.role}"
     patch = encode.shell("vault", "patch", *_namespace_flag(role), path, "issuer_ref=ISSUER")
-    return step_sentence(step, patch)
+    return _sentence_with_right(step, f"patch {path}", patch)
+
+
+def _sentence_with_right(step: Step, right: str, command: str) -> str:
+    """Return a step's sentence, which names the right that its command needs before the command."""
+    lead = step_sentence(replace(step, page=None))
+    return step_sentence(Step(f"{lead} (needs the right to {right})", page=step.page), command)
 
 
 def _vault_kv_command(command: str, source: Source, *flags: str) -> str:
