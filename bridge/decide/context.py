@@ -8,6 +8,7 @@ from functools import cached_property
 
 from bridge.decide.hand_made import HandMadeSecret, find_hand_made_secrets
 from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
@@ -79,6 +80,11 @@ class Context:
         return by_name
 
     unmapped = property(lambda self: self.unconfigured_versions)  # released name
+
+    @cached_property
+    def hand_made_name_owners(self) -> Mapping[str, str]:
+        """The configured secret that each name of a hand-made Docker secret belongs to."""
+        return secret_names_by_hand_made_name(self.desired.secrets)
 
     @cached_property
     def hand_made(self) -> tuple[HandMadeSecret, ...]:

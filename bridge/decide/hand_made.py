@@ -7,7 +7,7 @@ reports success only on positive evidence (I16).
 
 The rule still applies after the entry is removed from the configuration, for as long as its
 versions are stored and nobody runs ``forget``. The names to look for then come from those versions:
-the secret's name, the names of its files, and any further names in the label ``hand_made``.
+the names of the secret's files, and any further names in the label ``hand_made``.
 """
 
 from __future__ import annotations
@@ -83,15 +83,12 @@ def _hand_made_secrets_of_removed_entry(
 ) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
-        names.update(_names_of_secret_and_its_files(version), hand_made_names_in(version))
+        names.update(_base_names_of_files(version), hand_made_names_in(version))
     return swarm.hand_made_secrets_named(sorted(names))
 
 
-def _names_of_secret_and_its_files(version: SecretVersion) -> list[str]:
-    return [
-        version.secret,
-        *(docker_base_name_of_file(version.secret, file) for file in version.files),
-    ]
+def _base_names_of_files(version: SecretVersion) -> list[str]:
+    return [docker_base_name_of_file(version.secret, file) for file in version.files]
 
 
 def record_hand_made_names(
@@ -106,7 +103,7 @@ def record_hand_made_names(
     if not (versions and hand_made):
         return
     newest = versions[0]
-    usual = _names_of_secret_and_its_files(newest)
+    usual = _base_names_of_files(newest)
     names = set()
     for each in hand_made:
         docker_name = each.docker_secret.name

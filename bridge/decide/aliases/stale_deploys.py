@@ -33,7 +33,6 @@ from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.retired import (
     HandMadeIdsByName,
     RetiredVersionUse,
-    hand_made_secret_ids_by_name,
     is_rolled_back_by_swarm,
     last_rollout_version_and_time,
     latest_use_of_retired_version,
@@ -41,7 +40,8 @@ from bridge.decide.services.retired import (
 from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import SecretTarget
 from bridge.former_paths import retired_names
-from bridge.model.configuration.desired import AskedBy
+from bridge.model.configuration.desired import AskedBy, DesiredSecret
+from bridge.model.configuration.hand_made_names import belongs_to_other_entry
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RequestCommand
@@ -67,8 +67,7 @@ class _ServiceSecret:
     Attributes:
         target: The secret and its versions; ``mirrors[0]`` is the newest.
         binding: The secret's files in the service's spec, and the update that they need.
-        hand_made: The ids of the hand-made Docker secrets, which a stack file may still name; by
-            name.
+        hand_made: The secret's hand-made Docker secrets, which a stack file may still name.
     """
 
     service: Service
@@ -87,9 +86,9 @@ def plan_stale_deploy_reports(
     is reported as a hold.
     """
     decisions = []
-    hand_made = hand_made_secret_ids_by_name(context.swarm)
     for target in targets:
         if target.mirrors:
+            hand_made = _hand_made_secrets_of(target.secret, context)
             for rollout in services.users[target.secret.name]:
                 binding = rollout.bindings[target.secret.name]
                 decision = _report_stale_deploy(
@@ -104,6 +103,17 @@ def plan_stale_deploy_reports(
                     )
                 )
     return merge_decisions(decisions)
+
+
+def _hand_made_secrets_of(secret: DesiredSecret, context: Context) -> HandMadeIdsByName:
+    """Return the ids of a secret's hand-made Docker secrets, under the name of its first file."""
+    ids = tuple(
+        each.id
+        for each in context.swarm.all_hand_made_versions(secret)
+        if each.id not in context.swarm.alias_by_id
+        if not belongs_to_other_entry(secret, each.name, context.hand_made_name_owners)
+    )
+    return {secret.first_file_base_name: ids} if ids else {}
 
 
 def _drop_labels_of_services_without_secret(

@@ -9,6 +9,7 @@ service's spec names `db`, so the switch waits until the rollout has moved all s
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.decision import (
@@ -509,7 +510,8 @@ def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> 
     )
     steps = USUAL_STEPS[Reason.ALIAS_UNMANAGED]
     if context.swarm.may_be_adopted(holder.id, context.instance):
-        steps = (*adoption_steps(holder), *steps)
+        unrelated = (replace(step, when=f"{holder.name} is unrelated") for step in steps)
+        steps = (*adoption_steps(holder), *unrelated)
     return _unmanaged_alias_warning(secret, message, steps)
 
 

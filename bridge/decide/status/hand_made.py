@@ -24,9 +24,14 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.stack_files import adoption_steps
+from bridge.model.swarm.stack_files import (
+    adoption_steps,
+    condition_that_it_is_related,
+    renaming_step,
+)
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
+from bridge.model.versions.names import is_named_like_hand_made_version
 
 
 def report_hand_made_secrets_in_use(
@@ -162,16 +167,23 @@ def _advice_for_hand_made_secret(
     if service.stack:
         take_away = Step("take it out of the stack's file", when="the service does not read it")
 
+    related = condition_that_it_is_related(docker_secret)
     if entry is None:
-        forget = Step("let the bridge forget the secret", Command("forget"), when="you rotate it")
-        return Step(f"restore the entry {hand_made.secret}"), take_away, forget
+        restore = Step(f"restore the entry {hand_made.secret}", when=related)
+        when = f"you rotate {docker_secret.name} yourself, or it is unrelated"
+        return (
+            restore,
+            take_away,
+            Step("let the bridge forget the secret", Command("forget"), when=when),
+        )
+    unrelated = _step_if_unrelated(entry, docker_secret)
     match = match_hand_made_name(entry, docker_secret.name)
     present = service.references_to(version.id for version in versions)
     if match and any(reference.file == match.file for reference in present):
         # A service has one version of a secret at a time, so `adopt` would refuse this one.
-        return take_away, Step(f"give {docker_secret.name} an entry of its own")
+        return take_away, Step(f"give {docker_secret.name} an entry of its own"), unrelated
     if docker_secret.name in dict(entry.aliases).values():
-        return _adoption_steps(entry, docker_secret)
+        return (*_adoption_steps(entry, docker_secret), unrelated)
 
     steps: Steps = ()
     if entry.aliases and service.stack:
@@ -180,16 +192,31 @@ def _advice_for_hand_made_secret(
             replace(
                 USE_ALIAS_IN_STACK_FILE,
                 text=f"{USE_ALIAS_IN_STACK_FILE.text}, and deploy it",
+                when=related,
                 page=page,
             ),
         )
     if not why_not_adoptable(entry):
         first, *further = _adoption_steps(entry, docker_secret)
-        return (*steps, replace(first, then=False), *further)
+        return (*steps, replace(first, then=False), *further, unrelated)
     text = f"list {service.name} below `secrets.{entry.name}.services`"
     if match and not match.is_replaceable:
         text += f", and {docker_secret.name} in `adopt_names`"
-    return (*steps, Step(text))
+    return (*steps, Step(text, when=related), unrelated)
+
+
+def _step_if_unrelated(entry: DesiredSecret, docker_secret: DockerSecret) -> Step:
+    """Return the step that keeps an entry from matching the name of somebody else's secret."""
+    rename = renaming_step(docker_secret)
+    if _is_named_like_any_of(entry.names.values(), docker_secret):
+        return rename
+    if _is_named_like_any_of(dict(entry.aliases).values(), docker_secret):
+        return Step("give `alias` another name", when=rename.when)
+    return Step("change `adopt_names` so that it does not match", when=rename.when)
+
+
+def _is_named_like_any_of(names: Iterable[str], docker_secret: DockerSecret) -> bool:
+    return any(is_named_like_hand_made_version(name, docker_secret.name) for name in names)
 
 
 def _adoption_steps(entry: DesiredSecret, docker_secret: DockerSecret) -> Steps:

@@ -55,13 +55,14 @@ def find_adoptable_by_name(
     Args:
         patterns: Shell patterns for further Docker secret names, such as ``db-password-*``.
     """
-    patterns = tuple(patterns)
-    matching = (
-        secret
-        for secret in swarm.secrets
-        if is_named_like_hand_made_version(name, secret.name)
-        or any(fnmatchcase(secret.name, p) for p in patterns)
-    )
+    names = (s.name for s in swarm.secrets if is_named_like_hand_made_version(name, s.name))
+    return _adoptable_matching(instance, (*patterns, *names), swarm)
+
+
+def _adoptable_matching(
+    instance: str, patterns: tuple[str, ...], swarm: SwarmView
+) -> tuple[DockerSecret, ...]:
+    matching = (s for s in swarm.secrets if any(fnmatchcase(s.name, p) for p in patterns))
     adoptable = (secret for secret in matching if swarm.may_be_adopted(secret.id, instance))
     return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
 
@@ -88,7 +89,7 @@ def adoptable_docker_secrets(
         # get the whole adoption refused.
         if match.is_adoptable or docker_secret.id in swarm.used_secret_ids:
             names.append(docker_secret.name)
-    named = find_adoptable_by_name(instance, secret.name, (*patterns, *names), swarm)
+    named = _adoptable_matching(instance, (*patterns, *names), swarm)
     return [each for each in named if not belongs_to_other_entry(secret, each.name, owners)]
 
 

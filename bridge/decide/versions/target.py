@@ -52,7 +52,7 @@ from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.requests import RequestCommand, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.stack_files import adoption_steps
+from bridge.model.swarm.stack_files import adoption_steps, renaming_step
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds
@@ -707,6 +707,7 @@ def _name_taken_hold(
         message = f"a secret {holder.name} exists without a bridge's labels"
         if not secret.content.files:
             steps = (*adoption_steps(holder), *steps)
+        steps += (renaming_step(holder),)
     return Hold(secret=secret.name, reason=Reason.NOT_OWNED, message=message, steps=steps)
 
 

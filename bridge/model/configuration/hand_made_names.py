@@ -1,8 +1,8 @@
 """Decides from its name whether a hand-made Docker secret belongs to a configured secret.
 
-``adopt``, the guard and the check for hand-made secrets in use all use this module. An entry is one
-secret in the configuration. For an entry ``db`` with ``alias: pw`` and
-``adopt_names: [old, "legacy-*"]``:
+``adopt``, the guard, rollouts, and the checks for stale deploys and for hand-made secrets in use
+all use this module. An entry is one secret in the configuration. For an entry ``db`` with
+``alias: pw`` and ``adopt_names: [old, "legacy-*"]``:
 
 | name               | the guard allows its adoption | a rollout replaces it in a listed service |
 | ------------------ | ----------------------------- | ----------------------------------------- |
@@ -11,11 +11,14 @@ secret in the configuration. For an entry ``db`` with ``alias: pw`` and
 | pw_v7, old_v7      | no                            | yes                                       |
 
 A Docker secret with any of these names may hold a former value of ``db``.
+
+Only the names that the bridge would make, or that the user has listed, count. An entry ``smtp``
+with ``files`` makes names such as ``smtp_user``, so a Docker secret ``smtp`` is somebody else's.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
@@ -42,11 +45,28 @@ class NameMatch:
 
 def match_hand_made_name(secret: DesiredSecret, docker_name: str) -> NameMatch | None:
     """Return how a Docker secret's name matches a configured secret; None if it does not."""
-    for file, name in secret.names.items():
+    return match_file_names(secret.names, secret.former_names, docker_name)
+
+
+def match_file_names(
+    names: Mapping[str, str],
+    former: Mapping[str, str],
+    docker_name: str,
+    owners: Container[str] = (),
+) -> NameMatch | None:
+    """Return how a Docker secret's name matches the files of a secret; None if it does not.
+
+    Args:
+        names, former: The secret's ``names`` and ``former_names``.
+        owners: The names of all entries, from ``secret_names_by_hand_made_name``. An entry
+            ``db_v2`` keeps that name from being a hand-made version of ``db``.
+    """
+    if docker_name in owners and docker_name not in (*names.values(), *former):
+        return None
+    for file, name in names.items():
         if is_named_like_hand_made_version(name, docker_name):
             return NameMatch(file=file, is_adoptable=True, is_replaceable=True)
 
-    former = secret.former_names
     listed = [file for name, file in former.items() if fnmatchcase(docker_name, name)]
     versioned = [
         file for name, file in former.items() if is_named_like_hand_made_version(name, docker_name)
@@ -54,9 +74,6 @@ def match_hand_made_name(secret: DesiredSecret, docker_name: str) -> NameMatch |
     if listed or versioned:
         file = (versioned or listed)[0]
         return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
-    if is_named_like_hand_made_version(secret.name, docker_name):
-        # The entry has ``files``, and this Docker secret may hold several of them together.
-        return NameMatch(file="", is_adoptable=False, is_replaceable=False)
     return None
 
 

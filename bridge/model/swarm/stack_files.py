@@ -39,9 +39,24 @@ def warning_that_deploy_undoes_adoption(docker_secret: DockerSecret) -> str | No
     )
 
 
+def condition_that_it_is_related(docker_secret: DockerSecret) -> str:
+    """Return the condition for a step that gives Vault's value to a Docker secret's services.
+
+    Only its name ties a hand-made Docker secret to an entry, so it may be another team's.
+    """
+    return f"{docker_secret.name} belongs to this secret"
+
+
+def renaming_step(docker_secret: DockerSecret) -> Step:
+    """Return the step for a Docker secret that only happens to be named like an entry."""
+    page = "how-to/add-a-secret.md#rename-a-secret"
+    return Step("rename the entry", when=f"{docker_secret.name} is unrelated", page=page)
+
+
 def adoption_steps(docker_secret: DockerSecret) -> Steps:
     """Return the steps that adopt a Docker secret, with any edit that its stack needs first."""
-    adopt = Step("let the bridge take it over", Command("adopt"), then=True)
+    related = condition_that_it_is_related(docker_secret)
+    adopt = Step("let the bridge take it over", Command("adopt"), when=related, then=True)
     stack = docker_secret.labels.get(STACK_LABEL)
     if not stack:
         return (adopt,)

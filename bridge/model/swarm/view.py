@@ -560,32 +560,38 @@ class SwarmView:
         The bridge cannot read their values, so each may hold a former value of the secret. No
         former value may be reported as unused while a service or an alias may still have it (I16).
         """
+        return tuple(filter(self._is_used_or_alias, self.all_hand_made_versions(secret)))
+
+    def all_hand_made_versions(self, secret: DesiredSecret) -> list[DockerSecret]:
+        """Return a secret's hand-made Docker secrets, including those that nothing uses."""
         by_name = self._hand_made_by_name
         if not by_name:
-            return ()
+            return []
         # All names need checking only if the secret has a name pattern.
-        names = (
-            by_name if wildcard_adopt_names(secret) else (secret.name, *secret.hand_made_base_names)
-        )
-        candidates = self.hand_made_secrets_named(names)
-        return tuple(each for each in candidates if match_hand_made_name(secret, each.name))
+        names = by_name if wildcard_adopt_names(secret) else secret.hand_made_base_names
+        candidates = self._all_hand_made_secrets_named(names)
+        return [each for each in candidates if match_hand_made_name(secret, each.name)]
 
     def hand_made_secrets_named(self, names: Iterable[str]) -> list[DockerSecret]:
         """Return the hand-made Docker secrets called ``name`` or ``name_vN``, for any of the names.
 
         Only those that are in use or are aliases are returned.
         """
+        return list(filter(self._is_used_or_alias, self._all_hand_made_secrets_named(names)))
+
+    def _all_hand_made_secrets_named(self, names: Iterable[str]) -> Iterable[DockerSecret]:
         by_name = self._hand_made_by_name
-        return list({each.id: each for name in names for each in by_name.get(name, ())}.values())
+        return {each.id: each for name in names for each in by_name.get(name, ())}.values()
+
+    def _is_used_or_alias(self, secret: DockerSecret) -> bool:
+        return secret.id in self.used_secret_ids or secret.id in self.alias_by_id
 
     @cached_property
     def _hand_made_by_name(self) -> Mapping[str, tuple[DockerSecret, ...]]:
         return group_by_key(
             (name, secret)
             for secret in self.secrets
-            if secret.id not in self.version_by_id
-            if secret.id in self.used_secret_ids or secret.id in self.alias_by_id
-            if not self.is_managed(secret.id)
+            if secret.id not in self.version_by_id and not self.is_managed(secret.id)
             for name in hand_made_base_names(secret.name)
         )
 

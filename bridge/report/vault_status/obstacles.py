@@ -241,9 +241,10 @@ def obstacle_for_hand_made_in_use(names: Sequence[str], services: Sequence[str])
         text,
         Step(
             "let their stack files name the alias, with `name:` below the present key",
-            when="the secret has one",
+            when="the secret has one, and they need it",
         ),
-        Step("list these services in the secret's `services`"),
+        Step("list these services in the secret's `services`", when="they need the secret"),
+        Step("rename the entry", when="their Docker secret is unrelated"),
         holds=True,
     )
 

@@ -10,6 +10,8 @@ from rich.console import Console
 
 from bridge.decide.cycle import decide
 from bridge.decide.preview.forecast import forecast_changes
+from bridge.decide.status.advice import advice_steps_for
+from bridge.decide.versions.adoption import adoptable_docker_secrets
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.content.payload import Concealed
@@ -178,12 +180,45 @@ def test_each_name_of_the_entry_counts_until_it_is_forgotten(name):
     assert stack.version("user_v1").unused
 
 
-def test_the_name_of_an_entry_with_files_counts_too():
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_the_name_of_an_entry_with_files_counts_only_if_it_is_listed(is_listed):
     stack = Stack("password", "user")
+    (db,) = stack.desired.secrets
+    db = replace(db, file_adopt_names=(("password", "db"),) * is_listed)
+    stack.desired = replace(stack.desired, secrets=(db,))
     deploy_by_hand(stack, "pay")
     stack.rotate("p2")
-    assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.HAND_MADE_IN_USE)
-    assert former(stack) == "in use"
+    expected = (Exit.HELD, "in use") if is_listed else (Exit.DONE, "unused")
+    assert (exit_code(stack.plan), former(stack)) == expected
+    found = adoptable_docker_secrets(db, "default", stack.look(), patterns=(), owners={})
+    assert not found
+
+    stack.desired = replace(stack.desired, secrets=())
+    stack.cycles_come_to_rest()
+    assert bool(stack.condition.hand_made) == is_listed
+
+
+@pytest.mark.parametrize("files", [(), ("password", "user")])
+@pytest.mark.parametrize(
+    ("name", "remedy"),
+    [
+        (None, "rename the entry"),
+        ("pw_v7", "give `alias` another name"),
+        ("legacy-7", "change `adopt_names` so that it does not match"),
+    ],
+)
+def test_the_advice_allows_for_an_unrelated_docker_secret(name, remedy, files):
+    stack = Stack(*files)
+    (db,) = stack.desired.secrets
+    file = next(iter(db.names))
+    name = name or f"{db.names[file]}_v7"
+    deploy_by_hand(stack, "pay", name=name)
+    db = replace(db, aliases=((file, "pw"),), file_adopt_names=((file, "legacy-*"),))
+    stack.desired = replace(stack.desired, secrets=(db,))
+    stack.seconds_pass(5)
+    *giving, last = advice_steps_for(stack.condition, Reason.HAND_MADE_IN_USE)
+    assert {step.when for step in giving} == {f"{name} belongs to this secret"}
+    assert (last.text, last.when) == (remedy, f"{name} is unrelated")
 
 
 @pytest.mark.parametrize("state", [State.SYNCED, State.HELD])
