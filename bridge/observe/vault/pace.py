@@ -53,11 +53,12 @@ class PollLoad:
     """The number of requests needed to read everything once.
 
     Attributes:
-        units: One for each path, role, tree, or folder that is read in one request.
-        urgent: The units that are single static roles.
-        extra: A second one for each pair of static roles, and for each dynamic role's mount.
-        lists: One for each subfolder of a tree.
-        lookups: For leases and their custody tokens.
+        units: The paths, roles, trees and folders. Each of them takes one request.
+        urgent: The units that are single static roles, whose old password stops working at once.
+        extra: The second requests that some units take: for the other role of a static pair, and
+            for the mount of a dynamic role.
+        lists: The requests that list the subfolders of trees.
+        lookups: The requests that look up leases and their custody tokens.
         roles: The units that are any other roles.
         pairs: Those of ``roles`` that are pairs of static roles.
         certificates: Each takes one look-up less, having no custody token, and its role takes one
@@ -105,7 +106,10 @@ class PollPeriods:
 
     Attributes:
         period: The period of everything that has none of its own.
-        brisk: The period if the audit log were no concern; retries and hold-backs scale with it.
+        brisk: The shortest period that the settings allow, whatever it adds to the audit log.
+            Retries and hold-backs scale with it.
+        urgent: The period of single static roles.
+        lookups: The period of lease look-ups.
         rps: The resulting requests per second.
         longest: The period of KV paths and role definitions; ``period`` if there are none.
         parts: The requests that make up ``rps``.
@@ -128,20 +132,16 @@ def idle_poll_period(settings: Settings) -> float:
 def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
     """Return the pace that ``poll`` and ``vault.max_rps`` give a load."""
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    brisk = poll_period_per_path(
+    # What the settings allow if the size of Vault's audit log does not matter.
+    shortest = poll_period_per_path(
         interval, request_count_including_listings(load.units, load.lists), max_rps
     )
-    period = urgent = lookups = brisk
-    plain = load.units - load.urgent + load.extra
     if interval is None:
-        total = plain + load.urgent + load.lists + load.lookups
-        even = max(brisk, min(total / QUIET_RPS, LONGEST_PERIOD))
-        share = min(URGENT_RPS, max_rps * LOOKUP_SHARE_OF_RPS)
-        urgent = max(SHORTEST_PERIOD, min(load.urgent / share, even))
-        lookups = max(LOOKUP_PERIOD, min(load.lookups / share, even))
-        spare_rps = QUIET_RPS - load.urgent / urgent - load.lookups / lookups
-        others = (plain + load.lists) / spare_rps if spare_rps > 0 else LONGEST_PERIOD
-        period = max(brisk, urgent, min(others, LONGEST_PERIOD)) if plain else urgent
+        period, urgent, lookups = _share_quiet_rps(load, shortest, max_rps)
+    else:
+        period = urgent = lookups = shortest
+
+    # `poll.at_rest` slows KV paths and the definitions of roles, but no read of a password.
     of_pairs = 2 * load.pairs
     definitions = load.roles + load.extra + load.certificates - of_pairs
     longest = max(period, idle_poll_period(settings)) if load.kv_units or definitions else period
@@ -157,13 +157,35 @@ def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
     )
     return PollPeriods(
         period=period,
-        brisk=brisk,
+        brisk=shortest,
         urgent=urgent,
         lookups=lookups,
         rps=sum(part.requests / part.period for part in parts),
         longest=longest,
         parts=tuple(part for part in parts if part.requests),
     )
+
+
+def _share_quiet_rps(load: PollLoad, shortest: float, max_rps: float) -> tuple[float, float, float]:
+    """Return the periods of ordinary reads, single static roles and look-ups, for ``auto``.
+
+    The two urgent kinds take their shares of ``QUIET_RPS`` first, and ordinary reads get the rest.
+    A period is a number of requests divided by the requests per second that they may use.
+    """
+    ordinary_reads = load.units - load.urgent + load.extra
+    all_requests = ordinary_reads + load.urgent + load.lists + load.lookups
+    # An urgent kind does not get a longer period than it would if all had the same one.
+    common_period = max(shortest, min(all_requests / QUIET_RPS, LONGEST_PERIOD))
+    rps_per_urgent_kind = min(URGENT_RPS, max_rps * LOOKUP_SHARE_OF_RPS)
+    static_period = max(SHORTEST_PERIOD, min(load.urgent / rps_per_urgent_kind, common_period))
+    lookup_period = max(LOOKUP_PERIOD, min(load.lookups / rps_per_urgent_kind, common_period))
+    if not ordinary_reads:
+        return static_period, static_period, lookup_period
+
+    spare_rps = QUIET_RPS - load.urgent / static_period - load.lookups / lookup_period
+    affordable = (ordinary_reads + load.lists) / spare_rps if spare_rps > 0 else LONGEST_PERIOD
+    ordinary_period = max(shortest, static_period, min(affordable, LONGEST_PERIOD))
+    return ordinary_period, static_period, lookup_period
 
 
 class RecentlyChangedPaths:
