@@ -1,4 +1,4 @@
-"""A team that moves in on `key_v3` sees its own names, although that is version 1 in Vault."""
+"""A team that moves in on `key_v3` sees its own names; `wait` and `list` count as Vault does."""
 
 from __future__ import annotations
 
@@ -41,15 +41,20 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     assert re.search(rf"api +{current} ", table)
     assert re.search(rf"pay +{forgotten} \(hand-made\) ", table)
     held = wait(lab, "--until", "unused", code=3)
-    assert f"{forgotten} and {adopted} are in use" in held
+    assert f"{forgotten} and v1 are in use" in held
+    assert current not in held
     for output in (page, table, held, lab.cli("status", lab.name("key"), code=3)):
         assert not re.findall(r"\bv0\b|set aside|failed on|may be revoked", output)
 
+    as_reader = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": ""}
     lab.rotate("key")
     done = wait(lab, "--until", "unused")
     (new,) = lab.swarm.references(lab.name("pay")).values()
-    assert f"They have it as {new}." in done
-    assert f": {adopted} and the hand-made {forgotten} may be revoked." in done
+    assert new not in done
+    assert done.count(current) == 1
+    assert f": v1 (was {current} in Docker) and the hand-made {forgotten} may be revoked." in done
+    listed = lab.cli("list", "--status", f"{lab.mount}/bridge-status", **as_reader)
+    assert re.search(r" v2 .* Synced", listed)
     output = wait(lab, "--until", "unused", "--json")
     result = json.loads(output[output.index("{") :])
     assert result["may_revoke"] == ["v1"]

@@ -10,6 +10,7 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.report.vault_status.documents import FreedValue
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
@@ -169,8 +170,9 @@ def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: floa
         note = f" {_revocation_note(goal, verdicts)}"
     elif goal.current and not goal.is_request:
         note = " Before you revoke a former value, wait with `--until unused`."
-    if docker_names := sorted({v.docker_name for v in verdicts.values() if v.docker_name}):
-        note = f" They have it as {_join_with_and(docker_names)}.{note}"
+    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
+    if done and all(verdict.is_unused_secret for verdict in done):
+        note = f" No service uses it, so no task has tried it.{note}"
     return f"{subject} has reached all tasks.{note}"
 
 
@@ -196,11 +198,18 @@ def last_revocable_value_texts(verdicts: Verdicts) -> list[str]:
         return []
     return sorted(
         {
-            verdict.revocable_value_text
-            for verdict in verdicts.values()
+            _with_instance_if_ambiguous(verdict.revocable_value_text, key, verdicts)
+            for key, verdict in verdicts.items()
             if verdict.revocable_value_text
         }
     )
+
+
+def _with_instance_if_ambiguous(name: str, key: tuple[str, str], verdicts: Verdicts) -> str:
+    """Return a credential's name with its instance, if several instances count that secret's."""
+    instance, secret = key
+    is_shared = any(other != key and other[1] == secret for other in verdicts)
+    return f"{name} in {instance}" if is_shared and verdicts[key].has_own_numbers else name
 
 
 def revocable_values_json(verdicts: Verdicts) -> list[dict[str, object]]:
@@ -215,13 +224,25 @@ def revocable_values_json(verdicts: Verdicts) -> list[dict[str, object]]:
 
 
 def _revocable_value_names(verdicts: Verdicts) -> list[str]:
-    names: list[str] = []
-    for verdict in verdicts.values():
-        if verdict.freed:
-            names += [value.name for value in verdict.freed]
-        elif verdict.revocable_value_text:
-            names.append(verdict.revocable_value_text)  # an older bridge gives only a number
-    return list(dict.fromkeys(names))
+    """Return each value that may be revoked once, although several secrets may have had it."""
+    docker_names: dict[str, list[str]] = {}
+    for key, verdict in verdicts.items():
+        values = verdict.freed
+        if verdict.revocable_value_text and not values:  # an older bridge gives only a number
+            values = (FreedValue(verdict.revocable_value_text, "", None),)
+        for value in values:
+            if verdict.has_own_numbers or value.version is None:
+                docker_names.setdefault(_with_instance_if_ambiguous(value.name, key, verdicts), [])
+                continue
+            number = f"v{value.version}"
+            known_as = docker_names.setdefault(number, [])
+            if value.name != number and value.docker_secret not in known_as:
+                known_as.append(value.docker_secret)
+    # "Was", since an alias with the new value may have taken that name.
+    return [
+        f"{name} (was {_join_with_and(known_as)} in Docker)" if known_as else name
+        for name, known_as in docker_names.items()
+    ]
 
 
 def _join_with_and(names: Sequence[str]) -> str:
@@ -240,6 +261,9 @@ def _describe_write_time(goal: WaitGoal, waited: float) -> str:
 
 def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
     names = _revocable_value_names(verdicts)
+    untried = _untried_former_note(goal, verdicts)
+    if untried and not names:
+        return untried
     if not names:
         return (
             "It replaced no version that the bridge manages, so nothing may be revoked."
@@ -250,14 +274,27 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
         if not any(verdict.freed for verdict in verdicts.values()):
             # Its Docker secret, which had its name, is usually removed with its lease.
             return "The former credential is no longer needed."
+        if names[1:]:
+            return f"The former credentials, {values}, are no longer needed."
         return f"The former credential, {values}, is no longer needed."
     subject = "values are" if names[1:] else "value is"
     note = f"The former {subject} no longer needed: {values} may be revoked."
     done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
     # A version that is named for one field may still have the present value of another.
-    if len({verdict.revocable_value_text for verdict in done}) > 1:
+    if len({verdict.revocable_value_text for verdict in done if not verdict.has_own_numbers}) > 1:
         note += " Revoke only the fields that have changed: others may still be in use."
-    return note
+    return f"{note} {untried}".rstrip()
+
+
+def _untried_former_note(goal: WaitGoal, verdicts: Verdicts) -> str:
+    """Return a sentence on a replaced version that no service has had; empty if there is none."""
+    numbers = {v.untried_former for v in verdicts.values() if v.result == WaitResult.DONE}
+    if len(numbers) != 1 or None in numbers:
+        return ""
+    return (
+        f"It replaced v{numbers.pop()}, which is not known to have worked. Revoke its credential,"
+        f" unless v{goal.wanted.version} only corrects a typo and holds the same one."
+    )
 
 
 def _is_verdict_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:

@@ -146,6 +146,10 @@ class RolloutProgress:
     @property
     def text(self) -> str:
         """A message that says how many tasks have the wanted secrets."""
+        if not self.desired and not self.good:
+            if self.others:
+                return "its old tasks have yet to stop, and no new task is due"
+            return "it has no tasks that could try this version"
         run = "task runs" if self.desired == 1 else "tasks run"
         summary = f"{len(self.good)} of {self.desired} {run} with this version"
         if not self.others:

@@ -124,16 +124,18 @@ def former_value_state(
     - "in use": It may still be needed.
     - "unchanged": The present version has the same value.
     - "none": No former version is known. This is also the result for a KV secret that no service
-      uses, unless an alias holds a former version.
+      uses, unless a former version has worked or an alias holds one.
 
     Args:
         complete: The version that all services run and are healthy on; None if there is none.
     """
     if complete is None or may_task_have_adopted_value(versions, swarm):
         return "in use"
-    if not complete.leased and not any(_is_used_or_aliased(v, complete, swarm) for v in versions):
-        return "none"  # without a service no version becomes good, and none is marked as unused
     others = [version for version in versions if version.identity != complete.identity]
+    if _is_kv_secret_without_users(complete, versions, swarm) and not any(
+        version.counts_as_working for version in others
+    ):
+        return "none"  # a version that never ran may hold the new password beside a wrong host
     if _repeats_previous_value(complete, versions):
         return "unchanged"
     if versions_not_yet_revocable(complete, versions, swarm):
@@ -166,7 +168,9 @@ def _has_earlier_generation(version: SecretVersion) -> bool:
 
 
 def replaced_version_number(
-    complete: SecretVersion | None, versions: Sequence[SecretVersion]
+    complete: SecretVersion | None,
+    versions: Sequence[SecretVersion],
+    outside_vault: Collection[str] = (),
 ) -> int | None:
     """Return the number of the version whose value the latest finished rotation has replaced.
 
@@ -177,6 +181,7 @@ def replaced_version_number(
 
     Args:
         complete: The version that all services run and are healthy on; None if there is none.
+        outside_vault: The ids of the versions whose number does not stand for them in Vault.
     """
     if complete is None:
         return None
@@ -184,9 +189,17 @@ def replaced_version_number(
     replaced = next((v for v in versions if v.counts_as_working and v.id not in same), None)
     if replaced is None and complete.replaces:
         return complete.replaces[0].number or None  # it was pruned before the versions in between
-    if replaced is None or replaced.identity.is_hand_made:
+    if replaced is None or replaced.identity.is_hand_made or replaced.id in outside_vault:
         return None
     return replaced.as_replaced_version(complete.identity).number
+
+
+def _is_kv_secret_without_users(
+    complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> bool:
+    return not complete.leased and not any(
+        _is_used_or_aliased(version, complete, swarm) for version in versions
+    )
 
 
 def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
@@ -224,6 +237,10 @@ def versions_not_yet_revocable(
     same = ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = version_ids_with_needed_value(complete, others, swarm, swarm.as_of)
+    if _is_kv_secret_without_users(complete, versions, swarm):
+        # No label `unused` will come. Between `docker stack rm` and the next deploy, it would take
+        # away the only version that is known to work.
+        return [version for version in others if version.id in needed]
     return [
         version
         for version in others

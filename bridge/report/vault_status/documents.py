@@ -105,6 +105,8 @@ class SecretStatus:
             too.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
             None if the version number is enough to identify the Docker secret.
+        running_outside_vault: The Docker secret of ``running_version`` if Vault has another value
+            under that number, or none; otherwise None, as from an older bridge.
         answers: For some credentials, the last write to ``rotate_on`` that each one fulfils. An
             entry has the credential's number and the ``created_time`` of that write. There are
             entries for the newest credential, for ``complete`` and for each of ``failed``. None
@@ -158,15 +160,10 @@ class SecretStatus:
     freed: tuple[FreedValue, ...] = ()
     vault_name: str | None = None
     running_name: str | None = None
+    running_outside_vault: str | None = None
 
     def unmirrored_version_name(self, number: int) -> str:
-        """Return how messages name a version whose Docker secret is unknown or does not exist yet.
-
-        That is "v3", or "version 3 in Vault" if the Docker secrets may be numbered differently.
-        """
-        is_kv = self.seen is not None and self.rotate_on is None
-        if is_kv and (self.running_name or self.vault_name):
-            return f"version {number} in Vault"  # the Docker secrets count differently
+        """Return how messages name a version of the source, whatever its Docker name is."""
         return f"v{number}"
 
 
@@ -199,6 +196,7 @@ class SecretRow:
     next_step: str | None = None
     vault_name: str | None = None
     running_name: str | None = None
+    running_outside_vault: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.stored.secret_version import SecretVersion
@@ -15,7 +16,10 @@ from bridge.report.vault_status.documents import FreedValue
 
 
 def values_made_revocable_by(
-    complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
+    complete: SecretVersion,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    outside_vault: Collection[str] = (),
 ) -> tuple[FreedValue, ...]:
     """Return the former values that may be revoked after a rotation; empty if they are not known.
 
@@ -23,6 +27,7 @@ def values_made_revocable_by(
 
     Args:
         complete: The version that has replaced them, and that all services now run.
+        outside_vault: The ids of the versions whose number does not stand for them in Vault.
     """
     same = ids_with_same_value(complete, versions)
     good = [version for version in versions if version.counts_as_working and version.id not in same]
@@ -37,7 +42,11 @@ def values_made_revocable_by(
     else:
         recorded = []
         further = _most_recently_replaced_versions(complete, good)
-    entries = (*recorded, *(version.as_replaced_version(complete.identity) for version in further))
+    entries = [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
+    # After a restore, Vault may have counted past a number that it has given to another value.
+    entries = [
+        replace(e, number=None) if e.number and e.id in outside_vault else e for e in entries
+    ]
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)

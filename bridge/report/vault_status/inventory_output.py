@@ -16,7 +16,7 @@ from bridge.errors import Exit
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_seconds_or_none, rounded_duration_text, timestamp
-from bridge.model.versions.version_name import VersionName
+from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.report.terminal.rows import (
     FAILED,
     HELD,
@@ -37,7 +37,9 @@ from bridge.report.vault_status.inventory import (
     rows_of,
 )
 
-COLUMNS = ("instance", *(field.name for field in fields(SecretRow)))
+_FIELDS = tuple(field.name for field in fields(SecretRow) if field.name != "running_outside_vault")
+
+COLUMNS = ("instance", *_FIELDS)
 """The columns of CSV, and the keys of a secret in JSON."""
 
 _TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "REPLACE BY", "NEXT STEP")
@@ -69,7 +71,7 @@ def csv_of(listings: Sequence[InstanceListing]) -> str:
 
 
 def _row_as_dict(listing: InstanceListing, row: SecretRow) -> dict[str, object]:
-    return {"instance": listing.name, **vars(row)}
+    return {"instance": listing.name, **{name: getattr(row, name) for name in _FIELDS}}
 
 
 def _csv_cell(value: object) -> str:
@@ -148,8 +150,13 @@ def _state_style(row: SecretRow) -> str:
 
 def _running_and_vault_version_text(row: SecretRow) -> str:
     """Return the running version, and Vault's version if that differs: ``v1 -> v2``."""
-    versions = (row.running_version, row.running_name), (row.vault_version, row.vault_name)
-    names = (VersionName(number, name).short for number, name in versions if number is not None)
+    names = [
+        f"v{number}" for number in (row.running_version, row.vault_version) if number is not None
+    ]
+    if row.running_outside_vault:
+        names[:1] = [row.running_outside_vault]
+    elif row.running_version == HAND_MADE_VERSION and row.running_name:
+        names[0] = row.running_name  # from an older bridge
     return " -> ".join(dict.fromkeys(names))
 
 

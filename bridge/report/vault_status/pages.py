@@ -64,6 +64,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
         next_step=status.next_step,
         vault_name=status.vault_name,
         running_name=status.running_name,
+        running_outside_vault=status.running_outside_vault,
     )
 
 

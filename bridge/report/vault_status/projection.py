@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quarantine
@@ -29,6 +29,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
+from bridge.model.versions.version_name import VersionName
 from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
@@ -53,6 +54,7 @@ from bridge.report.vault_status.documents import (
     Version,
 )
 from bridge.report.vault_status.freed import values_made_revocable_by
+from bridge.report.vault_status.numbering import VaultNumbering
 from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
@@ -369,6 +371,10 @@ class _SecretStatusBuilder:
         return self.desired.lease.rotate_on if self.desired else None
 
     @property
+    def numbering(self) -> VaultNumbering:
+        return VaultNumbering(self.source, self.world.vault.result_for(self.source), self.versions)
+
+    @property
     def was_source_read(self) -> bool:
         document = self.world.vault.result_for(self.source)
         unknown = isinstance(document, Unreadable) and (
@@ -413,7 +419,17 @@ class _SecretStatusBuilder:
             summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
             status = replace(status, summary=summary, cause=Reason.ALIAS_UNMANAGED)
             steps = reader.advice_from_steps((alias_removal_step(aliases),))
-        return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
+        # Messages and steps are shared with `status`, whose readers know the Docker secrets.
+        translate = self.numbering.translate
+        return replace(
+            status,
+            summary=translate(status.summary),
+            message=translate(status.message),
+            error=translate(status.error),
+            to_do=translate(steps.to_do),
+            next_step=translate(steps.next_step),
+            steps=tuple(map(translate, steps.steps)),
+        )
 
     def _adjust_status_for_hand_made_secrets(
         self, status: SecretStatus, waits_for: list[Obstacle]
@@ -493,7 +509,7 @@ class _SecretStatusBuilder:
             expires=_timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
             cause=condition.root_reason,
             error=self._failure_cause(),
-            replaced=replaced_version_number(reached, self.versions),
+            replaced=replaced_version_number(reached, self.versions, self._ids_outside_vault()),
             answers=tuple(self._fulfilled_rotation_requests(complete, current)),
             lost=condition.has_lost_credential,
             failing=condition.failing_services,
@@ -507,20 +523,38 @@ class _SecretStatusBuilder:
         self, status: SecretStatus, current: SecretVersion | None, reached: SecretVersion | None
     ) -> SecretStatus:
         running = self.condition.running_name
+        swarm, outside = self.world.swarm, self._ids_outside_vault()
+        running_outside = (
+            version.docker_name
+            for version in reversed(self.versions)
+            if version.id in outside
+            and version.id in swarm.secret_ids_of_live_tasks
+            and version.identity.version == status.running_version
+        )
         is_free = "unused" in (status.former, status.before_since)
         return replace(
             status,
             vault_name=current.name.docker_name if current else None,
             running_name=running.docker_name if running else None,
-            freed=values_made_revocable_by(reached, self.versions, self.world.swarm)
+            running_outside_vault=next(running_outside, None),
+            freed=values_made_revocable_by(reached, self.versions, swarm, outside)
             if reached and is_free
             else (),
         )
 
+    def _ids_outside_vault(self) -> set[str]:
+        return {version.id for version in filter(self.numbering.is_outside_vault, self.versions)}
+
+    def _names_of(self, ids: Container[str]) -> list[VersionName]:
+        """Return the names of the secret's versions that are among ``ids``, oldest first."""
+        versions = (version for version in reversed(self.versions) if version.id in ids)
+        return list(dict.fromkeys(map(self.numbering.name_of, versions)))
+
     def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
         condition, swarm = self.condition, self.world.swarm
-        reason = condition.cause or self.cause or self._hold_reason() or condition.reason
-        in_use = [v.name for v in reversed(self.versions) if v.id in swarm.secret_ids_of_live_tasks]
+        # Once the version is mirrored, the hold has the name that `status` gives it.
+        shown = self._hold_reason() if current else None
+        reason = condition.cause or shown or self.cause or self._hold_reason() or condition.reason
         has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
         failure = self._failure_summary(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
@@ -529,10 +563,11 @@ class _SecretStatusBuilder:
             status,
             failure,
             reason,
-            in_use,
+            self._names_of(swarm.secret_ids_of_live_tasks),
             has_current=has_current,
             is_issuing=is_issuing,
-            name=current.name if current else None,
+            name=self.numbering.name_of(current) if current else None,
+            in_specs=self._names_of(swarm.services_by_secret),
         )
         summary += wording.hidden_failures_suffix(condition)
         summary += (
@@ -651,12 +686,13 @@ class _SecretStatusBuilder:
         if current is None or not (ids := current.failed_service_ids):
             return ""
         failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
+        name = self.numbering.name_of(current)
         if swarm.failure_on_removed_service(current) is not None and not failed:
-            return f"{current.name} failed on a service that was removed since"
+            return f"{name} failed on a service that was removed since"
         users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
         users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
         return wording.failure_summary(
-            current.name,
+            name,
             sorted(service.name for service in failed),
             rolled_back=not users if "" in ids else users.isdisjoint(ids),
         )

@@ -10,6 +10,7 @@ The module is pure. All times come from Vault's clock.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -43,6 +44,9 @@ HEARTBEAT_LEEWAY = 15.0
 
 RECENT_WRITE_SECONDS = 300.0
 """A version older than this many seconds is probably not the write that the user has just made."""
+
+_BARE_NUMBER = re.compile(r"`[^`]*`|(?<![\w/.:@=-])v([0-9]+)(?![\w/-]|\.\w)")
+"""A version such as ``v2`` that is no part of a name or a path, or else a command to skip."""
 
 _RESTARTING = {
     "Stopped": "the bridge has just stopped, and is probably restarting",
@@ -98,6 +102,11 @@ class WaitVerdict:
         steps: ``to_do`` with each step as a line; empty if only ``to_do`` is available.
         at_first: A progress text that is shown in place of ``message`` until the result has lasted
             long enough to be final.
+        has_own_numbers: Whether the secret's numbers are not versions of the awaited path, as those
+            of credentials are not. All texts then have the secret's name before each number.
+        is_unused_secret: Whether no service has the secret, so that no task has tried the version.
+        untried_former: The version that was replaced before any service had it; None if there is
+            none. It is not among the values that may be revoked.
     """
 
     result: WaitResult
@@ -114,6 +123,9 @@ class WaitVerdict:
     is_advancing: bool = field(default=False, kw_only=True, compare=False)
     steps: tuple[str, ...] = field(default=(), kw_only=True)
     at_first: str = field(default="", kw_only=True, compare=False)
+    has_own_numbers: bool = field(default=False, kw_only=True)
+    is_unused_secret: bool = field(default=False, kw_only=True)
+    untried_former: int | None = field(default=None, kw_only=True)
 
 
 UPDATING = WaitVerdict(
@@ -332,8 +344,36 @@ def _verdicts_by_secret(
             and not _is_awaited_version_superseded(goal, status)
         ):
             verdict = replace(verdict, ends_in=parse_seconds(status.resumes) - instance.now)
+        if goal.current and goal.path != status.source:  # a role's path has only generations
+            verdict = _with_name_before_numbers(verdict, name)
         verdicts[name] = replace(verdict, keep_former=not (status.lost or status.unrevoked))
     return verdicts
+
+
+def _with_name_before_numbers(verdict: WaitVerdict, secret: str) -> WaitVerdict:
+    """Return a verdict that says ``db_v2`` for ``v2``, which would mean the awaited path's version.
+
+    Say that a write to `app` changes a KV secret, and requests a credential for `db` too. Then
+    `db`'s former credential may have the same number as the version of `app` that is in use. The
+    bridge cannot word this, since it does not know which path its reader waits for.
+    """
+    docker_names = {str(value.version): value.docker_secret for value in verdict.freed}
+
+    def name_of(match: re.Match[str]) -> str:
+        return docker_names.get(match[1], f"{secret}_{match[0]}") if match[1] else match[0]
+
+    def named(text: str) -> str:
+        return _BARE_NUMBER.sub(name_of, text)
+
+    return replace(
+        verdict,
+        message=named(verdict.message),
+        to_do=named(verdict.to_do),
+        steps=tuple(map(named, verdict.steps)),
+        revocable_value_text=named(verdict.revocable_value_text),
+        freed=tuple(replace(value, name=named(value.name)) for value in verdict.freed),
+        has_own_numbers=True,
+    )
 
 
 def _verdict_if_path_not_configured(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
@@ -368,8 +408,22 @@ def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> W
     if complete:
         verdict = _complete_rotation_verdict(goal, status, changed=changed)
         freed = status.freed if verdict.revocable_value_text else ()
-        return replace(verdict, freed=freed, docker_name=status.running_name)
+        return replace(
+            verdict,
+            freed=freed,
+            docker_name=status.running_name,
+            is_unused_secret=not status.services and status.running_version is None,
+            untried_former=_version_replaced_without_services(goal, status),
+        )
     return _incomplete_rotation_verdict(goal, status)
+
+
+def _version_replaced_without_services(goal: WaitGoal, status: SecretStatus) -> int | None:
+    """Return the version before the awaited one, if it was replaced and never used."""
+    if status.services or status.before_since != "unused" or status.since != goal.wanted:
+        return None
+    previous = goal.wanted.version - 1
+    return previous if previous not in (0, status.replaced) else None
 
 
 def _failed_version_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
@@ -537,6 +591,8 @@ def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdic
     That happens if the user misspells the name of a field, for example.
     """
     steps = ["revoke nothing: tasks still use the value that they had before this write"]
+    if not status.services:
+        steps = ["revoke nothing: the secret has the same value as before this write"]
     if status.fields:
         fields = " or ".join(f"`{name}`" for name in status.fields)
         steps.append(f"to replace that value, change the field {fields}, which the bridge reads")

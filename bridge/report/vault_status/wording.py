@@ -72,6 +72,7 @@ def secret_summary(
     has_current: bool = False,
     is_issuing: bool = False,
     name: VersionName | None = None,
+    in_specs: Sequence[VersionName] = (),
 ) -> str:
     """Return a secret's status in one line, such as "v2 is being rolled out".
 
@@ -85,15 +86,20 @@ def secret_summary(
             not enough, since Vault numbers versions from 1 again after a path was deleted.
         is_issuing: Whether a new credential is due, which has no number yet.
         name: The name of the current version, once it is mirrored.
+        in_specs: The versions that services have, even if they run no task.
     """
     used = _versions_in_use_text(in_use)
+    if in_specs and not in_use:  # "no version is in use" would invite a revocation
+        used = f"no task is running, and the next would get {' or '.join(map(str, in_specs))}"
     current = "the secret"
     if status.vault_version:
         current = str(name or status.unmirrored_version_name(status.vault_version))
+    if failed and has_current and len(in_use) == 1:
+        return f"{failed}; tasks still use it"
     if failed:
         return f"{failed}; {used}"
     if status.rollout == "held":
-        return _held_summary(status, reason, current, in_use, has_current=has_current)
+        return _held_summary(status, reason, current, in_use, used=used, has_current=has_current)
     if status.reason == Reason.RELEASE_ROLLED_BACK:
         former = _FORMER[status.former] if status.complete else ""
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
@@ -101,7 +107,10 @@ def secret_summary(
         return f"{used}; a new credential is about to be issued"
     if status.complete is None or status.state != State.SYNCED:
         return f"{current} is being rolled out"
-    return used + _FORMER[status.former] if in_use else f"{current} is mirrored; no task uses it"
+    if in_use:
+        return used + _FORMER[status.former]
+    is_freed = status.former == "unused" and not status.services
+    return f"{current} is mirrored; no task uses it{_FORMER['unused'] if is_freed else ''}"
 
 
 def _versions_in_use_text(names: Sequence[int | VersionName]) -> str:
@@ -115,18 +124,16 @@ def _held_summary(
     current: str,
     in_use: Sequence[int | VersionName],
     *,
+    used: str,
     has_current: bool,
 ) -> str:
     why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
     if status.vault_version is None or (has_current and len(in_use) == 1):
-        return (
-            f"{_versions_in_use_text(in_use)}, "
-            f"but {_problem_with_version_in_use_text(status, reason)}{why}"
-        )
+        return f"{used}, but {_problem_with_version_in_use_text(status, reason)}{why}"
     where = " for some services" if has_current else ""
-    return f"{current} is held{where}{why}; {_versions_in_use_text(in_use)}"
+    return f"{current} is held{where}{why}; {used}"
 
 
 def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> str:

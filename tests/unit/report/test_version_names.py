@@ -138,7 +138,7 @@ ADOPTED = secret_of(1, docker_name="db_v8", labels=RETIRED)
 
 def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
     status = rotated(ADOPTED, secret_of(0, docker_name="db_v7", labels=RETIRED))
-    assert f": db_v8 (version 1 in Vault) and {FORGOTTEN} may be revoked." in last_line(status)
+    assert f": v1 (was db_v8 in Docker) and {FORGOTTEN} may be revoked." in last_line(status)
 
 
 def test_the_document_of_an_earlier_release_still_gives_the_number():
