@@ -35,11 +35,11 @@ jobs:
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends ca-certificates git make procps python3-venv
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # a test runs the code of an earlier release
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2  # for HashiCorp Vault, OpenTofu and Python 3.13
+      - uses: mamba-org/setup-micromamba@v3  # for HashiCorp Vault, OpenTofu and Python 3.13
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
