@@ -46,8 +46,9 @@ def for_the_company(text):
     text = re.sub(
         r"vault-bridge init (?!.*--existing)", f"vault-bridge init --mount {MOUNT} ", text
     )
-    current = r"$(vault kv metadata get \2 | sed -n 's/^current_version *//p')"
-    return re.sub(r"(vault kv put) (\S+)", rf"\1 -cas={current} \2", text)
+    current = r"vault kv metadata get \2 2>/dev/null | sed -n 's/^current_version *//p' | grep ."
+    write = r"(vault kv (?:put|patch)(?: -\S+)*) (\S+)"
+    return re.sub(write, rf"\1 -cas=$({current} || echo 0) \2", text)
 
 
 class Team:

@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 import yaml
 
-from tests.docs.pages import tools
+from tests.docs.pages import blocks, sections, tools
 from tests.support.company import MOUNT, Company, documented_rights
 from tests.support.lab import Lab
 from tests.support.vault import VaultServer
@@ -117,6 +117,24 @@ def test_the_listed_rights_suffice_and_each_is_needed(administrator):
             if administrator.first_failure(name) is None:
                 needless.append((path, capability))
     assert needless == []
+
+
+def test_the_rights_for_evidence_suffice_and_each_is_needed(administrator):
+    listed = documented_rights("To turn evidence on")
+    page = sections("docs/how-to/what-an-auditor-asks.md").values()
+    commands = "".join(block for text in page for block in blocks(text))
+    script = "\n".join(re.findall("^vault .*transit.*", commands, re.MULTILINE))
+
+    def works(rights):
+        administrator.vault.call("DELETE", "sys/mounts/transit")
+        administrator.environ["VAULT_TOKEN"] = administrator.company.token_with("evidence", rights)
+        return administrator.sh(f"cd {administrator.lab.folder}\n{script}").returncode == 0
+
+    assert works(listed)
+    for path, capabilities in listed.items():
+        for capability in capabilities:
+            others = [each for each in capabilities if each != capability]
+            assert not works(listed | {path: others or ["deny"]}), (path, capability)
 
 
 @pytest.mark.parametrize("sees_approle", ["in the list", "by itself"])

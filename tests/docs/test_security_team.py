@@ -1,0 +1,208 @@
+"""The security team's pages and advice work with its own rights, on a company's Vault.
+
+The bridge runs behind the guard, with the files that `init` writes.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+
+from tests.docs import leak_page
+from tests.docs.pages import blocks, for_a_test, instead, sections, steps
+from tests.docs.security_team import SecurityTeam
+from tests.docs.stack_site import ADD, APPLY, SHOP, site
+from tests.docs.team import Team, for_the_company
+from tests.support.company import MOUNT, Company
+from tests.support.processes import eventually
+
+__all__ = ["site"]  # fixtures
+
+pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
+
+FROM_VAULT = "docs/how-to/rotate-from-vault.md"
+STORED = "docs/how-to/rotate-without-leases.md"
+LEAK = (leak_page.PAGE, "A value in KV")
+ROTATE = (FROM_VAULT, "Rotate and retire the old value", "kv put")
+SET_UP, WRITE, NAME = (
+    "Set a folder up once",
+    "Write a secret to the folder",
+    "Name it in the stack file",
+)
+PICKY = "sh -c '! grep -rq typo /run/secrets && exec sleep 1d'"
+
+
+def _set_the_folder_up(site, team):
+    """The folder is still empty, which fails no command."""
+    assert "no path below" in site.follow(ADD, SET_UP)
+    assert re.search("warning.*no path below", site.sh("vault-bridge check"))
+    eventually(lambda: "no path below" in site.sh("vault-bridge status"))
+    assert "status '" not in site.sh("vault-bridge status")
+    site.sh("vault-bridge sync shop_mail_token", 2)
+    team.sh("vault-bridge list")
+
+
+def _write_a_new_secret(site, team, value):
+    bridges = site.bridges()
+    (team.folder / "new-key").write_text(value)
+    team.follow(ADD, WRITE, "kv put")
+    assert "shop_mail_token" in site.swarm.secret_names()
+    assert site.bridges() == bridges
+    team.sh("vault kv get secret/shop/swarm/mail_token", 2)
+
+
+def _destroyed(site, path):
+    versions = site.vault.get(f"{MOUNT}/metadata/{path}")["versions"]
+    return [int(number) for number in versions if versions[number]["destroyed"]]
+
+
+class Shop:
+    """The README's installation with a folder, an entry and a database role."""
+
+    def __init__(self, site):
+        self.site, run = site, site.sh
+        site.sh = lambda script, code=0: run(for_the_company(script), code)
+        site.init()
+        site.database.role("shop", default_ttl="72h", max_ttl="720h")
+        role = f"{{mount: {site.database.mount}, role: shop}}"
+        lease = f"{{grace: 1s, rotate_on: {{mount: {MOUNT}, path: rotate/shop}}}}"
+        entry = f"  db: {{database: {role}, format: json, lease: {lease}}}\n"
+        site.manager.edit("bridge.yaml", "  db_password:\n", f"{entry}  db_password:\n")
+        for key in ("custody", "requests"):
+            site.manager.edit("bridge.yaml", f"# {key}:", f"{key}:")
+        site.sh("vault-bridge policy --requester | vault policy write swarm-bridge-requester -")
+        self.team = SecurityTeam(site)
+
+    def add_secrets(self):
+        site = self.site
+        site.follow(ADD, *steps(ADD)[:2])
+        _set_the_folder_up(site, self.team)
+        _write_a_new_secret(site, self.team, "m-1")
+        stack, _, _ = instead(SHOP, {"sleep 1d": PICKY}).partition("vault-bridge sync")
+        site.sh(for_a_test(stack))
+        site.follow(ADD, NAME)
+        site.wait_for("shop_mail_token")
+        site.follow(ADD, steps(ADD)[3])
+        site.wait_for("api_key")
+        site.swarm.create_service("reports", replicas=1, secrets=[("db_v1", "db")])
+        assert (site.file("shop_mail_token"), site.file("api_key")) == ("m-1", "k-123")
+
+    def write_key(self, value, code=0):
+        (self.team.folder / "new-key").write_text(value)
+        return self.team.follow(*ROTATE, code)
+
+    def rotate_and_go_back(self):
+        site, team = self.site, self.team
+        assert "may be revoked" in self.write_key("k-2")
+        assert "api_key" in team.follow(FROM_VAULT, "See what you have", "list")
+        team.follow(FROM_VAULT, "See the result", "kv get")
+        team.follow(STORED, "Find secrets that nobody rotates", "--overdue")
+        self.write_key("typo", 5)
+        team.follow(FROM_VAULT, "Go back", "kv rollback")
+        assert site.file("api_key") == "k-2"
+        (former,) = site.database.users()
+        team.follow(FROM_VAULT, "Rotate a database credential now", "kv put")
+        assert former not in site.database.users()
+
+    def replace_a_password(self):
+        site, team = self.site, self.team
+        team.follow(STORED, "", "kv patch", typed='{"password": "second"}')
+        team.follow(STORED, "", "kv destroy", old=1)
+        team.sh("vault kv patch secret/shop/db note=copied")
+        team.follow(*LEAK, "kv patch", typed='{"password": "third"}')
+        found = team.follow(*LEAK, "kv metadata get", field="password", known=3)
+        assert re.findall(r"version (\d+) has", found) == ["2", "3"]
+        team.follow(*LEAK, "kv destroy", leaked="2,3")
+        assert _destroyed(site, "shop/db") == [1, 2, 3]
+        assert site.file("db_password") == "third"
+
+    def arrives(self, value):
+        self.team.sh("vault-bridge wait secret/shop/api")
+        assert self.site.file("api_key") == value
+
+    def take_advice(self):
+        site, team = self.site, self.team
+        fields = team.folder / "fields.json"
+        team.take_advice(self.write_key("typo", 5), "kv rollback")
+        self.arrives("k-2")
+
+        team.follow(FROM_VAULT, "Pause and resume", "command=pause")
+        answer = "vault kv get -field=summary secret/bridge-status/default/requests"
+        eventually(lambda: "is done" in team.sh(answer, None))
+        team.take_advice(self.write_key("k-3", 3), "command=resume")
+        self.arrives("k-3")
+        team.follow(FROM_VAULT, "Pause and resume", "command=resume")
+
+        site.vault.call("DELETE", f"{MOUNT}/data/shop/api")
+        team.take_advice(team.advice("kv undelete"), "kv undelete")
+        current = site.vault.get(f"{MOUNT}/metadata/shop/api")["current_version"]
+        site.vault.put(f"{MOUNT}/destroy/shop/api", versions=[current])
+        fields.write_text(json.dumps({"kye": "k-4"}))
+        team.take_advice(team.advice("VersionDestroyed"), "@fields.json")
+        fields.write_text(json.dumps({"key": "k-4"}))
+        team.take_advice(team.advice("FieldMissing"), "@fields.json")
+        self.arrives("k-4")
+
+    def pass_a_closed_window(self):
+        site, team = self.site, self.team
+        day = site.sh("LC_ALL=C date -u -d '3 days' +%a").strip()
+        windows = f"\nrollout:\n  windows: [allow: '{day} 00:00-00:01']\n"
+        site.manager.edit("bridge.yaml", "\nrollout:\n", windows)
+        site.sh(APPLY)
+        (team.folder / "new-key").write_text("k-5")
+        team.follow(FROM_VAULT, "Pass a closed window", "command=approve")
+        eventually(lambda: site.swarm.read("shop_api", "api_key") == ["k-5"] * 2)
+
+
+def test_every_command_of_its_pages_and_the_printed_advice(site):
+    shop = Shop(site(1, company=Company))
+    shop.add_secrets()
+    shop.rotate_and_go_back()
+    shop.replace_a_password()
+    shop.take_advice()
+    shop.pass_a_closed_window()
+    texts = [*sections(FROM_VAULT).values(), *sections(STORED).values(), sections(LEAK[0])[LEAK[1]]]
+    assert {block for text in texts for block in blocks(text)} <= shop.team.followed
+    assert shop.site.refusals() == []
+
+
+@pytest.mark.acceptance
+def test_a_week_after_moving_in(site):
+    """After the set-up, the operators only deploy the stack that uses the new secret."""
+    site = site(1, company=Company)
+    operators, team = Team(site), SecurityTeam(site)
+    operators.move_in()
+    operators.deploy_the_edited_file()
+    _set_the_folder_up(site, team)
+    _write_a_new_secret(site, team, "m-1")
+    operators.stack["services"]["api"]["secrets"].append("shop_mail_token")
+    operators.stack["services"]["api"]["command"] = PICKY
+    operators.stack["secrets"]["shop_mail_token"] = {"external": True}
+    site.sh("vault-bridge sync shop_mail_token")
+    operators.deploy()
+
+    path = "secret/shop/swarm/mail_token"
+    (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
+    rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
+    assert re.search(r"v1\b.* may be revoked", team.sh(f"printf m-2 > new-key\n{rotate}"))
+    assert site.file("shop_mail_token") == "m-2"
+
+    failure = team.sh(f"printf typo > new-key\n{rotate}", 5)
+    (team.folder / "fields.json").write_text('{"value": "m-4"}')
+    team.take_advice(failure, "@fields.json")
+    output = team.sh(f"vault-bridge wait {path} --version 4 --until unused")
+    assert re.search(r"v2\b.* may be revoked", output)
+
+    replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
+    output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\n{replace}""")
+    assert re.search(r"v4\b.* may be revoked", output)
+    assert site.file("shop_mail_token") == "m-5"
+
+    # The entries beside the folder rotate with the same policies.
+    team.sh("vault kv patch secret/shop/api_key password=k-2")
+    team.sh("vault-bridge wait secret/shop/api_key --version 2 --until unused")
+    assert site.file("api_key") == "k-2"
+    team.sh("vault-bridge list")
+    assert site.refusals() == []
