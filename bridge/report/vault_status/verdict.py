@@ -257,7 +257,10 @@ def _absent_bridge_advice(instance: InstanceDocuments) -> str:
         encode.shell("vault", "kv", "metadata", "delete", f"{instance.folder}/{key}")
         for key in (HEARTBEAT, INDEX)
     )
-    return f"tell the swarm's operators. Only if that swarm is gone for good: `{commands}`"
+    return (
+        "tell the swarm's operators. Only if that swarm is gone for good"
+        f" (needs the right to delete its status's metadata): `{commands}`"
+    )
 
 
 def outdated_document_verdict(heartbeat: HeartbeatDocument | None, key: str) -> WaitVerdict:
