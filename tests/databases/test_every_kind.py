@@ -83,7 +83,7 @@ def test_a_user_without_a_lease_is_named_with_its_remedy(shop, vault, issue):
     vault.put(_ROLE, revocation_statements=["fails"])
     vault.put("sys/leases/revoke-force/database")
     vault.put(_ROLE, revocation_statements=revocation)
-    shop.sh("sleep 1")  # names have whole seconds
+    shop.sh("sleep 10")  # or the next lease might be that of this user
     in_use, _ = issue()
 
     remedy = re.search(r"WARNING.*\n.*\n((  .*\n)+)", shop.script("setup"))[1]
