@@ -130,16 +130,44 @@ def test_a_login_that_the_restore_itself_brings_back_is_named(shop, issue):
     revoked, revoke = issue()
     restore = _back_up_everything(shop)
     revoke()
-    shop.sh("sleep 10")  # a lease accounts for a user that was named up to ten seconds earlier
+    shop.sh("sleep 3")  # a lease accounts for a user that was named up to two seconds earlier
     present, revoke = issue()
     restore()
 
-    remedy = re.search(r"WARNING.*no lease.*\n.*\n((  .*\n)+)", shop.script("setup"))[1]
-    (shop.folder / "remedy.js").write_text(remedy)
-    shop.sh(f"{shop.client} {'--file' if shop.kind == 'mongodb' else '<'} remedy.js")
+    # The present lease may be that of the revoked user, if its creation was slow.
+    assert revoked[0] in _retire_uncertain_users(shop, in_use={present[0]})
     shop.serve(issue()[0])
     revoke()
     assert not any(map(shop.accepts, (revoked, present)))
+
+
+def _retire_uncertain_users(shop, in_use):
+    """Run the script, and follow its advice; return the users that it names as uncertain."""
+    output = shop.script("setup")
+    assert "seem to have no lease" not in output
+    advice = r"WARNING: it is uncertain.*\n.*\n((?:  .*\n)+).*\n((?:  .*\n)+)"
+    names, statements = re.search(advice, output).groups()
+    assert not any(name in statements for name in names.split())
+    for name in set(names.split()) - in_use:
+        (shop.folder / "remedy.js").write_text(statements.replace("USERNAME", name))
+        shop.sh(f"{shop.client} {'--file' if shop.kind == 'mongodb' else '<'} remedy.js")
+    return set(names.split())
+
+
+@pytest.mark.parametrize("shop", ["postgresql", "mariadb", "mysql", "mongodb"], indirect=True)
+def test_all_users_of_a_tie_are_named_and_none_gets_a_lock(shop, issue):
+    """Secrets that share a role and a `rotate_on` path get their users together."""
+    shop.script("setup")
+    credentials = [issue() for _ in range(6)]
+    restore = _back_up_everything(shop)
+    for _, revoke in credentials[::2]:
+        revoke()
+    restore()
+
+    logins = [login for login, _ in credentials]
+    named = _retire_uncertain_users(shop, in_use={user for user, _ in logins[1::2]})
+    assert named >= {user for user, _ in logins[::2]}
+    assert [shop.accepts(login) for login in logins] == [False, True] * 3
 
 
 def _add_health_check(shop, password):

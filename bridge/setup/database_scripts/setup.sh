@@ -279,46 +279,56 @@ prove() {
 
 # --- the report ---
 
-# A restore can bring back users that Vault has revoked. Vault does not name a lease's user, so each
-# lease accounts for the user that was named last before it. That is a guess, so nobody is locked.
-users_without_lease() {
-  [ -n "$users" ] || return 0
-  leases=$(leases_of "$name") || exit 1
-  printf '%s\n' "$users" | grep -F -e "-$(printf %.8s "$name")" | sed 's/^/user /' >"$work/times"
+issue_times() {  # issue_times WORD ROLE
+  leases=$(leases_of "$2") || exit 1
   for lease in $leases; do
     time=$(vault write -field=issue_time sys/leases/lookup "lease_id=$lease") || exit 1
-    echo "lease $time" >>"$work/times"
+    echo "$1 $time"
   done
-  awk '
-    function unix_time(text,  part, count, year, days, offset) {
-      count = split(text, part, /[-T:+Z]/)
-      year = part[1] - (part[2] < 3)  # years begin in March, so that a leap day comes last
-      days = 365 * year + int(year / 4) - int(year / 100) + int(year / 400) - 719469
-      days += int((153 * ((part[2] + 9) % 12) + 2) / 5) + part[3]
-      offset = count == 8 ? part[7] * 3600 + part[8] * 60 : 0
-      if (text !~ /[+]/) offset = -offset
-      return days * 86400 + part[4] * 3600 + part[5] * 60 + int(part[6]) - offset
-    }
-    $1 == "user" && match($2, /-[0-9]+$/) && RLENGTH == 11 { named[$2] = substr($2, RSTART + 1) }
-    $1 == "lease" {
-      nearest = ""
-      shortest = 10
-      for (user in named) {
-        age = unix_time($2) - named[user]
-        if (age >= 0 && age < shortest) { nearest = user; shortest = age }
-      }
-      delete named[nearest]
-    }
-    END { for (user in named) print user }' "$work/times"
 }
 
+# A restore can bring back users that Vault has revoked. The script only names them, and locks nobody.
+users_without_lease() {
+  [ -n "$users" ] || return 0
+  short_name=$(printf %.8s "$name")
+  issue_times lease "$name" >"$work/times"
+  # The users of a role with a similar name look like this one's. Listing the roles needs its own right.
+  for role in $(vault list "sys/leases/lookup/$mount/creds/" 2>/dev/null | sed '1,2d; s|/$||'); do
+    case $role in "$name") ;; "$short_name"*) (issue_times other "$role" 2>/dev/null) || true ;; esac
+  done >>"$work/times"
+  cat >"$work/program" <<'AWK'
+@include without_lease.awk@
+AWK
+  { printf '%s\n' "$users" | grep -F -e "-$short_name" | sed 's/^/user /'; sort "$work/times"; } |
+    awk -f "$work/program"
+}
+
+users_that_are() { sed -n "s/^$1 //p" "$work/without_lease" | sort; }
 report_users_without_lease() {
-  strays=$(users_without_lease)
-  [ -n "$strays" ] || return 0
-  echo
-  echo "WARNING: these users can log in, but seem to have no lease, so nothing will revoke them."
-  echo "Unless 'vault-bridge status @secret@' lists them, or another role of Vault made them, run in the database:"
-  for stray in $strays; do retirement_of "$stray" | sed 's/^/  /'; done
+  users_without_lease >"$work/without_lease"
+  [ -s "$work/without_lease" ] || return 0
+  if [ -n "$(users_that_are stray)" ]; then
+    echo
+    echo "WARNING: these users can log in, but seem to have no lease, so nothing will revoke them."
+    echo "Unless the list of users in use (below) has them, or another role of Vault made them, run in the database:"
+    for stray in $(users_that_are stray); do retirement_of "$stray" | sed 's/^/  /'; done
+  fi
+  if [ -n "$(users_that_are uncertain)" ]; then
+    echo
+    echo "WARNING: it is uncertain which of these users have a lease, since Vault's leases show only their time."
+    echo "Some may be in use. The others can log in too, and nothing will revoke them:"
+    users_that_are uncertain | sed 's/^/  /'
+    echo "For each one that the list of users in use (below) lacks, run this in the database, with its name for USERNAME:"
+    retirement_of USERNAME | sed 's/^/  /'
+    echo "If anything but a bridge takes credentials from $mount/, do not go by that list."
+    echo "Replace all the credentials of these users instead, and run this script again."
+  fi
+  cat <<TEXT
+
+To list the users in use, run this for each bridge that uses the role. It covers all of that bridge's secrets:
+  vault-bridge status --vault --json | grep '"user": "'
+The list is complete once each secret of the role is Synced, and has a user in it.
+TEXT
 }
 
 print_list() {  # print_list TITLE COMMAND...
