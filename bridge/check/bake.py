@@ -39,4 +39,5 @@ def check_bake(
         f" takes {duration_text(bake)}: a value that passes only the first probe would be"
         f" confirmed; {remedy}"
     )
-    yield Finding(Level.WARNING, service.name, message)
+    gist = "its bake ends before its health check can stop a task"
+    yield Finding(Level.WARNING, service.name, message, gist=gist)

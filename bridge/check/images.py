@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from bridge.model.reporting.findings import Finding, Level
+from bridge.report.terminal.rows import abbreviated_list
 
 _PINNED = re.compile(r".+@.+|(sha256:)?[0-9a-f]{12,64}")
 """A name with a digest, or an image's id."""
@@ -24,4 +25,5 @@ def check_images_are_pinned(images: Mapping[str, str]) -> Iterator[Finding]:
             " the next rotation starts that build, and a rollback does not undo it. Deploy from a"
             " registry with `--with-registry-auth --resolve-image always`, or never reuse a tag"
         )
-        yield Finding(Level.WARNING, "images", message)
+        gist = f"no digest pins the image of {abbreviated_list(names)}"
+        yield Finding(Level.WARNING, "images", message, gist=gist)

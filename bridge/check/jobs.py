@@ -29,9 +29,9 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         if service.scales_to_zero and service.name in listed:
             yield Finding(Level.NOTE, service.name, _describe_when_job_runs_again(service))
         elif service.is_job_never_updated and aliases:
-            yield Finding(
-                Level.WARNING, service.name, _job_holds_alias_switch_message(service, aliases)
-            )
+            message = _job_holds_alias_switch_message(service, aliases)
+            gist = "it holds the switch of an alias, so a deploy brings a former value back"
+            yield Finding(Level.WARNING, service.name, message, gist=gist)
 
 
 def check_for_unknown_service_kind(
@@ -47,8 +47,8 @@ def check_for_unknown_service_kind(
             " value. `rollout.guess_workers: false` prevents that"
         )
     steps = format_steps(steps_to_declare_kind(service.name))
-    message = f"it has no `kind`, and its tasks exit with 0. {consequence}. To do: {steps}"
-    yield Finding(Level.WARNING, service.name, message)
+    gist = "it has no `kind`, and its tasks exit with 0"
+    yield Finding(Level.WARNING, service.name, f"{gist}. {consequence}. To do: {steps}", gist=gist)
 
 
 def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Finding]:
@@ -68,7 +68,8 @@ def check_worker(history: TaskHistory, raw: Mapping[str, Any]) -> Iterator[Findi
             " Swarm rolls back every rollout, and no rotation ends: use"
             " `update_config: {failure_action: pause}`"
         )
-        yield Finding(Level.WARNING, service.name, message)
+        gist = "Swarm rolls back every rollout, since its tasks exit with 0 too soon"
+        yield Finding(Level.WARNING, service.name, message, gist=gist)
 
 
 def _describe_when_job_runs_again(service: Service) -> str:

@@ -40,6 +40,22 @@ def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
     return [*_collapse_many_passed_checks(passed), *problems]
 
 
+def with_one_line_for_each_gist(findings: Iterable[Finding]) -> list[Finding]:
+    """Shorten the warnings about services, which each deploy repeats, and put them first."""
+    places: defaultdict[str, list[str]] = defaultdict(list)
+    others = []
+    for finding in findings:
+        if finding.gist:
+            places[finding.gist].append(finding.where)
+        else:
+            others.append(finding)
+    lines = (
+        Finding(Level.WARNING, abbreviated_list(dict.fromkeys(names)), gist)
+        for gist, names in places.items()
+    )
+    return [*lines, *others]
+
+
 def _collapse_many_passed_checks(passed: list[Finding]) -> list[Finding]:
     general = [finding for finding in passed if _is_about_the_installation(finding)]
     count = len(passed) - len(general)

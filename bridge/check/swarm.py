@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from bridge.check.adoption import hold_message_with_adoption_advice
 from bridge.check.bake import check_bake
 from bridge.check.causes import cause_key_for_refused_content
+from bridge.check.databases import check_for_database_server
 from bridge.check.images import check_images_are_pinned
 from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
@@ -303,6 +304,10 @@ def _check_services(
                 yield from check_for_unknown_service_kind(service, view, desired.rollout)
                 if is_worker:
                     yield from check_worker(view.history_of(service), raw)
+    for service in view.services:
+        if raw := services.get(service.id):
+            image = (images or {}).get(_image_name(raw))
+            yield from check_for_database_server(service, raw, image, desired.secrets)
     yield from check_images_are_pinned(image_names)
     yield from check_for_rotations_that_restart_vault(desired, view)
     yield from check_for_stack_services_without_alias(desired, view)
@@ -329,7 +334,8 @@ def _check_spec(
             f"it has the engine's socket by {socket}: whoever writes its secrets, in Vault or"
             " through the bridge, may control the swarm, even behind the guard"
         )
-        yield Finding(Level.WARNING, service.name, message)
+        gist = "it has the engine's socket, so whoever writes its secrets may control the swarm"
+        yield Finding(Level.WARNING, service.name, message, gist=gist)
     if service.runs_to_completion:
         return
     if shortage := why_no_room_for_task(raw["Spec"], nodes):
@@ -352,7 +358,7 @@ def _check_spec(
         on_host_network=on_host_network,
     )
     for warning in warnings:
-        yield Finding(Level.WARNING, service.name, warning)
+        yield Finding(Level.WARNING, service.name, str(warning), gist=warning.gist)
     # Most services lack the delay, so it is only a note, which `deploy` does not repeat.
     note = advice_to_survive_wrong_value(
         raw["Spec"], image, tasks, has_room=has_room and not on_host_network
@@ -399,7 +405,9 @@ def _check_secret_in_service(
         message = "WouldRerun: an update would run its tasks again, so it is not rolled"
         if secret.leased or secret.content.lease:
             message += ", and its credential expires unless you update it after each rotation"
-        yield Finding(Level.WARNING, where, f"{message}; {advice_for_held_job(service)}")
+        yield Finding(
+            Level.WARNING, where, f"{message}; {advice_for_held_job(service)}", gist=message
+        )
         return
     yield Finding(Level.OK, where, counted(service.desired_tasks, "task"))
     own = {version.id for version in view.versions_of(instance, secret.name)}

@@ -20,4 +20,5 @@ def check_for_rotations_that_restart_vault(desired: Desired, view: SwarmView) ->
                     " restarts it, which seals it: give it a secret that the bridge does not"
                     " manage, see docs/how-to/vault-in-the-swarm.md"
                 )
-                yield Finding(Level.WARNING, service.name, message)
+                gist = "it looks like a Vault or OpenBao server, which a rotation would seal"
+                yield Finding(Level.WARNING, service.name, message, gist=gist)

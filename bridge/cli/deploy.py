@@ -167,6 +167,7 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
     """Print the plan and the findings of `check`; return ``Exit.DONE`` if the deploy may go on."""
     from bridge.check import Level
     from bridge.check.folder_lists import POLLING
+    from bridge.check.summary import with_one_line_for_each_gist
     from bridge.cli.check import findings_to_print, run_checks
     from bridge.decide.preview.forecast import forecast_changes
     from bridge.report.findings import print_findings
@@ -189,7 +190,12 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
         out.print()
         print_plan(planned, forecast, out, max_in_flight=max_in_flight, verbose=options.verbose)
     shown = [f for f in findings if f.level in (Level.WARNING, Level.ERROR) or f.where == POLLING]
+    is_shortened = not options.verbose and any(finding.gist for finding in shown)
+    if is_shortened:
+        shown = with_one_line_for_each_gist(shown)
     print_findings(findings_to_print(options, shown), out)
+    if is_shortened:
+        out.print("`vault-bridge check` has the details and remedies for these services.")
     return Exit.DONE if force else code
 
 

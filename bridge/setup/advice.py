@@ -26,6 +26,22 @@ _DEFAULT_HEALTH_INTERVAL = 30.0
 _UPDATE_DELAY = 10
 """Seconds between two tasks of an update in which the first can fail on a wrong value."""
 
+_NO_ROLLBACK = "Swarm does not roll back a rollout that fails"
+
+
+class RolloutWarning(str):
+    """A warning's text, and its kind in a few words. It is a string, as releases have offered."""
+
+    __slots__ = ("gist",)
+    gist: str
+
+    @classmethod
+    def of(cls, gist: str, text: str) -> RolloutWarning:
+        """Return the text, with its gist."""
+        warning = cls(text)
+        warning.gist = gist
+        return warning
+
 
 def rollout_safety_advice(
     service: Json,
@@ -38,7 +54,7 @@ def rollout_safety_advice(
     is_worker: bool = False,
     has_room: bool = True,
     on_host_network: bool = False,
-) -> Iterator[str]:
+) -> Iterator[RolloutWarning]:
     """Yield each setting that may interrupt the service during a roll, with its remedy.
 
     Args:
@@ -70,7 +86,9 @@ def rollout_safety_advice(
             has_room=has_room,
             on_host_network=on_host_network,
         )
-        yield f"a rotation interrupts it, because {downtime}"
+        yield RolloutWarning.of(
+            "a rotation interrupts it", f"a rotation interrupts it, because {downtime}"
+        )
     if looked:
         yield from _missing_health_check_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
@@ -79,14 +97,16 @@ def rollout_safety_advice(
         spec["TaskTemplate"].get("ContainerSpec") or {}, image, timeout
     )
     if update.get("FailureAction", "pause") == "pause":
-        yield (
+        yield RolloutWarning.of(
+            _NO_ROLLBACK,
             "while no bridge runs, a rollout that fails stays paused half-way. Set"
-            " `update_config: {failure_action: rollback}`, so that Swarm rolls it back"
+            " `update_config: {failure_action: rollback}`, so that Swarm rolls it back",
         )
     elif update.get("FailureAction") == "continue":
-        yield (
+        yield RolloutWarning.of(
+            _NO_ROLLBACK,
             "a rollout that fails may reach the last task before the bridge stops it. With"
-            " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself"
+            " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself",
         )
 
 
@@ -181,7 +201,7 @@ def message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
     )
 
 
-def _concurrent_writers_advice(spec: Json, tasks: int) -> Iterator[str]:
+def _concurrent_writers_advice(spec: Json, tasks: int) -> Iterator[RolloutWarning]:
     """Yield one warning for all settings that let two tasks write to a volume at once."""
     paths = _describe_mounts_shared_by_tasks(spec, ".Task.ID", ".Task.Name")
     causes, fixes = [], []
@@ -202,10 +222,11 @@ def _concurrent_writers_advice(spec: Json, tasks: int) -> Iterator[str]:
         causes.append("replicas may share a node")
         fixes.append("`replicas: 1`")
     if paths and causes:
-        yield (
+        yield RolloutWarning.of(
+            "two tasks can write to a volume at once, which may cost a database its data",
             f"two tasks can write to {paths} at once ({'; '.join(causes)}). Separate files, such as"
             " uploads, need no change. If a database keeps its files there, that is a risk of data"
-            f" loss: set {' and '.join(fixes)}"
+            f" loss: set {' and '.join(fixes)}",
         )
 
 
@@ -233,7 +254,9 @@ def health_check_of(container: Json, image: Json | None) -> Json | None:
     return check if test and test[0] != "NONE" else None
 
 
-def _slow_health_check_advice(container: Json, image: Json | None, timeout: float) -> Iterator[str]:
+def _slow_health_check_advice(
+    container: Json, image: Json | None, timeout: float
+) -> Iterator[RolloutWarning]:
     """Yield a warning if a sound task may become healthy only after its rollout has failed."""
     check = health_check_of(container, image)
     if check is None:
@@ -241,23 +264,27 @@ def _slow_health_check_advice(container: Json, image: Json | None, timeout: floa
     interval = check.get("Interval", 0) / _NANO or _DEFAULT_HEALTH_INTERVAL
     needed = check.get("StartPeriod", 0) / _NANO + interval
     if needed >= timeout:
-        yield (
+        yield RolloutWarning.of(
+            "its health check may need longer than `rollout.timeout`",
             f"its health check may need {duration_text(needed)} (`start_period` and one"
             f" `interval`), and `rollout.timeout` is {duration_text(timeout)}: a good version may"
-            " be set aside; raise `rollout.timeout`, or shorten those"
+            " be set aside; raise `rollout.timeout`, or shorten those",
         )
 
 
 def _missing_health_check_advice(
     container: Json, image: Json | None, start_first: bool
-) -> Iterator[str]:
+) -> Iterator[RolloutWarning]:
     if health_check_of(container, image):
         return
     where = " in its spec (its image is not on this node)" if image is None else ""
     consequence = "the old task is stopped as soon as the new process has started, ready or not"
     if not start_first:
         consequence = "the next task is stopped as soon as a new process has started, ready or not"
-    yield f"it has no health check{where}, so {consequence}. Give it a `healthcheck`"
+    yield RolloutWarning.of(
+        "it has no health check",
+        f"it has no health check{where}, so {consequence}. Give it a `healthcheck`",
+    )
 
 
 __getattr__ = retired_names(__name__)

@@ -17,6 +17,7 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
+from bridge.setup.databases import DATABASE, REDIS
 from bridge.setup.first_config import InitialSecret
 from bridge.setup.pairs import certificate_and_key_pair_warnings
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
@@ -95,30 +96,13 @@ def convert(
     return result
 
 
-_DATABASE_WARNING = (
-    "A database reads its password file only when it creates its data, so a rotation would restart"
-    " it and leave the password unchanged. If that is such a file, give this service a secret of"
-    " its own, and keep that out of the entries:"
-    " docs/how-to/rotate-database-credentials.md#the-databases-own-service"
-)
-_REDIS_WARNING = (
-    "With `--requirepass` it accepts one password at a time, so a client that is rolled before it"
-    " fails, and the new value is set aside. If that is this password, let Redis accept both during"
-    " a rotation, or give the clients ACL users: docs/how-to/other-backends.md#redis-or-valkey"
-)
-
-
 def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
     """Warn of each server whose own password cannot be rotated by a restart."""
-    for kind, servers, consequence in (
-        ("database", stack.databases, _DATABASE_WARNING),
-        ("Redis", stack.redis_servers, _REDIS_WARNING),
-    ):
+    for kind, servers in ((DATABASE, stack.databases), (REDIS, stack.redis_servers)):
         for service, locate in servers.items():
             references = stack.services[service]
             if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
-                taken = ", ".join(keys)
-                yield locate(f"it seems to be a {kind} server, and takes {taken}. {consequence}")
+                yield locate(kind.warning(keys))
 
 
 def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:

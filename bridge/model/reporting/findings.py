@@ -31,6 +31,7 @@ class Finding:
         missing: The rules that Vault's policy lacks; by default those that the message lists.
         cause: A key that findings share if one fault causes them, although their messages differ.
         unreachable: The host that gave no answer, if that is the finding.
+        gist: For a warning about a service, its kind in a few words, which `deploy` prints once.
     """
 
     level: Level
@@ -41,6 +42,7 @@ class Finding:
     missing: tuple[Rule, ...] = field(default=(), kw_only=True, compare=False)
     cause: str | None = field(default=None, kw_only=True, compare=False)
     unreachable: str | None = field(default=None, kw_only=True, compare=False)
+    gist: str | None = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:
         if isinstance(self.message, _MessageWithRules):

@@ -1,0 +1,43 @@
+"""Warns of rotations that would restart a database without changing its password."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.service import Service
+from bridge.model.versions.source import InvalidatedBy
+from bridge.setup.advice import Json
+from bridge.setup.databases import guess_server, settings_as_in_compose
+
+
+def check_for_database_server(
+    service: Service, raw: Json, image: Json | None, secrets: tuple[DesiredSecret, ...]
+) -> Iterator[Finding]:
+    """Warn if a service looks like a database, and takes a secret that may be its own password.
+
+    Args:
+        raw: The service as the engine lists it. A guard hides all that the guess rests on.
+        image: Its image as the engine inspects it; None if that is not known.
+    """
+    server = guess_server(settings_as_in_compose(raw["Spec"], image))
+    if server is None or service.runs_to_completion:
+        return
+    taken = [
+        secret.name
+        for secret in secrets
+        if _takes(service, secret) and secret.source.ending != InvalidatedBy.EXPIRY
+    ]
+    if taken:
+        yield Finding(Level.WARNING, service.name, server.warning(taken), gist=server.gist)
+
+
+def _takes(service: Service, secret: DesiredSecret) -> bool:
+    """Return whether the service has the secret, or gets it with a rotation or with `adopt`."""
+    if any(mapping.service == service.name for mapping in secret.services):
+        return True
+    aliases = {name for _, name in secret.aliases}
+    names = (reference.secret_name for reference in service.references)
+    return any(name in aliases or match_hand_made_name(secret, name) for name in names)
