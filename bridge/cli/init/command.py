@@ -192,7 +192,7 @@ def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Funct
     is_flag=True,
     help="Read the existing configuration, and write only the missing files.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask before writing to Vault.")
+@click.option("--yes", is_flag=True, help="Do not ask before using or writing to Vault.")
 @click.pass_obj
 def init(options: Options, /, **given: Any) -> None:
     """Write a first configuration, and print what Vault must grant for it.
@@ -204,7 +204,7 @@ def init(options: Options, /, **given: Any) -> None:
 
     `--apply` finds the token as `vault` does, in $VAULT_TOKEN or ~/.vault-token, and sends it only
     to $VAULT_ADDR. For another address, name a token with `--admin-token-env` or
-    `--admin-token-file`.
+    `--admin-token-file`. With `--network`, it asks before it sends that token to $VAULT_ADDR.
 
     With `--existing` it takes the answers from the existing configuration, and does not change that
     file. It also leaves an existing stack that differs, unless `--force` is given. It prints no

@@ -7,6 +7,7 @@ into Docker secrets, and is never printed.
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
@@ -18,7 +19,8 @@ import click
 from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
-from bridge.errors import AnswerLost, BridgeError, Exit
+from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
+from bridge.model.reasons import Reason
 from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
@@ -30,6 +32,9 @@ if TYPE_CHECKING:
 
 OWNER_ONLY_MODE = 0o600
 ROLE_ID, SECRET_ID, CA = "role_id", "secret_id", "ca"
+
+_READ_BACK_PAUSES = (0.0, 0.5, 1.5)
+"""Seconds before each try to read a write back, since a standby may lag behind."""
 
 
 class ConflictsWithExisting(BridgeError):
@@ -115,7 +120,8 @@ class PendingVaultSetup:
     """The writes that give the bridge its rights in Vault and its credential.
 
     Attributes:
-        new: Policies and roles that Vault lacks.
+        new: Policies and roles that Vault lacks, or that the token may not read.
+        unreadable: Those that the token may not read.
         other: Those that Vault has with other values, each with the fields that differ.
         same: Those that Vault already has with the same values.
         role: API path of the AppRole; empty for other login methods.
@@ -130,11 +136,15 @@ class PendingVaultSetup:
     role: str
     missing: tuple[str, ...]
     ca: bytes
+    unreadable: tuple[VaultWrite, ...] = ()
 
     def preview_lines(self) -> Iterator[str]:
         """Yield a preview of the writes, without any secret value."""
         for write in self.new:
-            yield f"Vault: {write.path}: new"
+            if write in self.unreadable:
+                yield f"Warning: your token may not read {write.path}. If it exists, it is replaced"
+            else:
+                yield f"Vault: {write.path}: new"
         for write, fields in self.other:
             yield f"Vault: {write.path}: another {', '.join(fields)}"
         for write in self.same:
@@ -158,7 +168,13 @@ class PendingVaultSetup:
         """
         for write in (*self.new, *(write for write, _ in self.other)):
             self.admin.write(write.path, dict(write.fields))
-            log(f"Vault: {write.path}: written")
+            if _read_back(self.admin, write):
+                log(f"Vault: {write.path}: written")
+            else:
+                log(
+                    f"Warning: {write.path} was sent, but your token may not read it back. If a"
+                    " control group holds that write, Vault lacks it: see `vault-bridge check`"
+                )
         if CA in self.missing:
             self.place.put(CA, self.ca)
             log(f"{self.place.name(CA)}: written")
@@ -176,6 +192,30 @@ class PendingVaultSetup:
         except BaseException:
             self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
             raise
+
+
+def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:
+    """Return whether a write is confirmed; False if the token may not read it.
+
+    A control group without a ``ttl`` holds a write, and answers as if it had succeeded. Raises
+    ``VaultRefused`` if Vault lacks the write.
+    """
+    for pause in _READ_BACK_PAUSES:
+        time.sleep(pause)
+        try:
+            stored = admin.find(write.path)
+        except VaultRefused as error:
+            if error.reason != Reason.PERMISSION_DENIED:
+                raise
+            return False
+        if stored is not None and not write.differing_fields(stored):
+            return True
+    raise VaultRefused(
+        Reason.VAULT_REFUSED,
+        f"Vault has accepted the write to {write.path}, but does not show it",
+        hint="a control group probably holds it. Repeat this command with a token whose policy has"
+        " no `control_group`",
+    )
 
 
 @contextmanager
@@ -208,7 +248,7 @@ def open_vault_setup(
     connection = connection or replace(vault, ca_file=ca)
     with _suggest_ca_option_on_error(ca), closing(VaultAdminClient(connection, token)) as admin:
         wanted = setup_writes(configuration.desired, vault)
-        new, existing = _split_into_new_and_existing_writes(admin, wanted)
+        new, existing, unreadable = _compare_with_vault(admin, wanted)
         missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
         data = b""
         if isinstance(store, SwarmCredentialStore) and ca:
@@ -224,7 +264,14 @@ def open_vault_setup(
             role=role,
             missing=missing,
             ca=data,
+            unreadable=unreadable,
         )
+        if unreadable and ROLE_ID in missing and not force and admin.role_id(role):
+            raise ConflictsWithExisting(
+                f"{role} exists, and your token may not read {unreadable[0].path} to compare it",
+                hint="if another bridge uses it, choose another `instance`. Otherwise"
+                " overwrite it with --force. Nothing was written",
+            )
         if grant.other and not force:
             raise ConflictsWithExisting(
                 "Vault has different settings: "
@@ -248,13 +295,33 @@ def _suggest_ca_option_on_error(ca: str) -> Iterator[None]:
         raise
 
 
-def _split_into_new_and_existing_writes(
+def _compare_with_vault(
     admin: VaultAdminClient, wanted: tuple[VaultWrite, ...]
-) -> tuple[tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]]]:
-    """Return the writes that are new, and the existing ones with their differing fields."""
-    stored = [(write, admin.find(write.path)) for write in wanted]
-    existing = [(write, write.differing_fields(data)) for write, data in stored if data is not None]
-    return tuple(write for write, data in stored if data is None), existing
+) -> tuple[
+    tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]], tuple[VaultWrite, ...]
+]:
+    """Return the new writes, the existing ones with their differing fields, and unreadable ones.
+
+    Those that the token may not read count as new too.
+    """
+    new, existing = [], []
+    denials: dict[VaultWrite, VaultRefused] = {}
+    for write in wanted:
+        try:
+            stored = admin.find(write.path)
+        except VaultRefused as error:
+            if error.reason != Reason.PERMISSION_DENIED:
+                raise
+            denials[write] = error
+            if write.path.startswith("sys/auth/"):
+                # An auth method cannot be written a second time, and the token may well be dead.
+                raise next(iter(denials.values())) from None
+            stored = None
+        if stored is None:
+            new.append(write)
+        else:
+            existing.append((write, write.differing_fields(stored)))
+    return tuple(new), existing, tuple(denials)
 
 
 def _credential_parts_to_write(

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 import click
 
 from bridge.cli.init import environment
+from bridge.cli.init.questions import on_terminal
 from bridge.cli.output import say
 from bridge.errors import ConfigError, VaultUnreachable
 
@@ -67,7 +68,7 @@ def warn_of_loopback_vault_address(answers: Answers) -> None:
 def vault_settings_for_operator(
     vault: VaultSettings, answers: Answers, given: InitOptions
 ) -> VaultSettings:
-    """Return the settings with which `init` itself reaches Vault."""
+    """Return the settings with which `init` itself reaches Vault, after asking if it must."""
     from bridge.keys.vault_variables import vault_from_environment
 
     vault = replace(vault, ca_file=answers.ca)
@@ -80,9 +81,26 @@ def vault_settings_for_operator(
         return vault
     own = vault_from_environment(environment.environment_without_unused_agent_address())
     say(f"Vault: reached at {own.address}; the bridge will use {vault.address}", err=True)
+    if given.has_token_option and not given.yes:
+        _confirm_destination_of_token(own.address, answers.address)
     if own.ca_file and Path(own.ca_file).exists():
         vault = replace(vault, ca_file=own.ca_file)
     return replace(vault, address=own.address, proxy=own.proxy, tls_server_name=own.tls_server_name)
+
+
+def _confirm_destination_of_token(destination: str, address: str) -> None:
+    """Ask before a named token goes to the environment's Vault, which may be another one.
+
+    Raises ``click.Abort`` on a no, and ``click.UsageError`` if nobody can be asked.
+    """
+    if not on_terminal():
+        raise click.UsageError(
+            f"the administrator's token would go to {destination}, which your environment names,"
+            f" and not to {address}. If both are the same Vault, add --yes. Otherwise correct or"
+            " unset $VAULT_ADDR and $BAO_ADDR. The token was not sent"
+        )
+    question = f"Is {destination} the same Vault as {address}, and may it get the token?"
+    click.confirm(question, abort=True, err=True)
 
 
 @contextmanager

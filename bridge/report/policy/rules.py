@@ -124,13 +124,14 @@ def token_role_rule(vault: VaultSettings) -> Rule | None:
     if vault.custody is None:
         return None
     return Rule(
-        _custody_token_role_write(vault).path,
+        custody_token_role_write(vault).path,
         ("read",),
         "let `vault-bridge check` read the token role",
     )
 
 
-def _custody_token_role_write(vault: VaultSettings) -> VaultWrite:
+def custody_token_role_write(vault: VaultSettings) -> VaultWrite:
+    """Return the write that creates the custody token role."""
     assert vault.custody  # noqa: S101 - there is a token role only where it is configured
     path = f"auth/token/roles/{vault.custody.token_role}"
     return VaultWrite.of(path, allowed_policies=custody_policy_name(vault), **_TOKEN_ROLE)
@@ -138,7 +139,7 @@ def _custody_token_role_write(vault: VaultSettings) -> VaultWrite:
 
 def token_role_command(vault: VaultSettings) -> str:
     """Return the command that creates the custody token role."""
-    return _custody_token_role_write(vault).command
+    return custody_token_role_write(vault).command
 
 
 def needed_lease_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, ...]:
@@ -400,11 +401,10 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
         VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in by_name.items()
     ]
     if vault.custody and credential_issuing_rules(desired):
-        vault_writes.append(_custody_token_role_write(vault))
+        vault_writes.append(custody_token_role_write(vault))
     if vault.auth.secret_id:
         vault_writes.append(VaultWrite.of(f"sys/auth/{vault.auth.mount}", type=vault.auth.key))
-        fields = _login_role_fields(desired, vault)
-        vault_writes.append(VaultWrite.of(login_role_path(vault), **fields))
+        vault_writes.append(login_role_write(desired, vault))
     return tuple(vault_writes)
 
 
@@ -444,7 +444,14 @@ def login_command(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] =
         policy_flags = " ".join(f"-policy={name}" for name in fields["token_policies"].split(","))
         period = _PERIOD_WITH_LEASES if credential_issuing_rules(desired) else "24h"
         return f"vault token create {policy_flags} -no-default-policy -orphan -period={period}"
-    return VaultWrite.of(login_role_path(vault), **fields).command
+    return login_role_write(desired, vault, kept).command
+
+
+def login_role_write(
+    desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
+) -> VaultWrite:
+    """Return the write that creates the role that the bridge logs in as."""
+    return VaultWrite.of(login_role_path(vault), **_login_role_fields(desired, vault, kept))
 
 
 # Former names, which are released.

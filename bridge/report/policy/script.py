@@ -6,9 +6,11 @@ to another bridge, which would lose its rights at its next login.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 
 from bridge import encode
+from bridge.keys.durations import duration
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import (
     DEFAULT_NAME_IN_VAULT,
@@ -16,16 +18,17 @@ from bridge.model.configuration.settings import (
     vault_policy_and_role_name,
 )
 from bridge.model.vault.policy_rule import Rule
-from bridge.report.policy.hcl import InexpressiblePolicy
+from bridge.report.policy.hcl import InexpressiblePolicy, VaultWrite
 from bridge.report.policy.rules import (
     credential_issuing_rules,
     custody_policy_name,
+    custody_token_role_write,
     enable_approle_commands,
     login_command,
     login_role_path,
+    login_role_write,
     namespace_commands,
     policies,
-    token_role_command,
 )
 
 _BIND = """\
@@ -50,16 +53,44 @@ check_role() {
 }"""
 
 _CHECKED = """\
-# A control group answers a write with a wrapping token in place of carrying it out, and `vault`
-# then exits with 0. `vault policy write` even hides that answer.
-checked() {
-  answer=$(VAULT_FORMAT=table BAO_FORMAT=table "$@")
+# A control group holds a write in place of carrying it out, and `vault` then exits with 0. It
+# answers with a wrapping token, or without a `ttl` with a success. So each write is read back.
+in_table() { VAULT_FORMAT=table BAO_FORMAT=table "$@"; }
+stop() {
+  echo "$1" >&2
+  echo "Run this script again with a token whose policy has no control_group." >&2
+  exit 3
+}
+checked() {  # checked vault write PATH FIELD...
+  path=$3 policy=''
+  [ "$4" != policy=- ] || policy=$(cat)
+  answer=$(printf '%s\\n' "$policy" | in_table "$@")
   case $answer in *wrapping_token*)
-    echo "A control group holds the write to $3, so it was not carried out." >&2
-    echo "Run this script again with a token whose policy has no control_group." >&2
-    exit 3 ;;
+    stop "A control group holds the write to $path, so it was not carried out." ;;
   esac
-  [ -z "$answer" ] || printf '%s\\n' "$answer"
+}
+is_stored() {
+  if [ -n "$policy" ]; then
+    stored=$(in_table vault read -field=policy "$path" 2>/dev/null) || return 1
+    [ "${stored:-$policy}" = "$policy" ]
+    return
+  fi
+  stored=$(vault read -format=json "$path" 2>/dev/null) || return 1
+  stored=$(printf %s "$stored" | tr -d ' \\n')
+  for field; do
+    case $stored in '' | *"$field"[,}]*) ;; *) return 1 ;; esac
+  done
+}
+read_back() {  # read_back [FIELD_AS_JSON...]
+  # A standby may lag behind.
+  if is_stored "$@" || { sleep 2 && is_stored "$@"; }; then
+    [ -z "$answer" ] || printf '%s\\n' "$answer"
+  elif vault read "$path" 2>&1 | grep -q '^Code: 403'; then
+    echo "Warning: $path was sent, but your token may not read it back." \\
+      "If a control group holds that write, Vault lacks it: see vault-bridge check." >&2
+  else
+    stop "Vault does not show what was sent. Probably a control group holds the write to $path."
+  fi
 }"""
 
 
@@ -92,13 +123,35 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
     lines += ["", _CHECKED]
     if vault.custody and credential_issuing_rules(desired):
-        lines += ["", f"checked {token_role_command(vault)}"]
+        lines += ["", *_checked_role_write(custody_token_role_write(vault))]
     for name, hcl in by_name.items():
         lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
+        lines.append("read_back")
     lines += _login_setup_lines(desired, vault, kept)
     if by_name.keys() - {vault.policy, custody_policy_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
     return "\n".join(lines) + "\n"
+
+
+def _checked_role_write(write: VaultWrite) -> tuple[str, str]:
+    """Return the commands that write a role, and read it back.
+
+    Fields that the administrator fills in, such as a JWT's audience, are not compared.
+    """
+    expected: dict[str, object] = {}
+    for key, value in write.fields:
+        if key.endswith("_policies"):
+            expected[key] = value.split(",")
+        elif key.endswith(("_ttl", "_period")):
+            expected[key] = int(duration(value))
+        elif value == "true":
+            expected[key] = True
+        elif key == "token_type":
+            expected[key] = value
+    fields = (
+        f'"{key}":{json.dumps(value, separators=(",", ":"))}' for key, value in expected.items()
+    )
+    return f"checked {write.command}", encode.shell("read_back", *fields)
 
 
 def _roles_to_check(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
@@ -122,7 +175,7 @@ def _login_setup_lines(
     command = login_command(desired, vault, kept)
     role = login_role_path(vault)
     if role:
-        command = f"checked {command}"
+        command = "\n".join(_checked_role_write(login_role_write(desired, vault, kept)))
     if not vault.auth.secret_id:
         yield from ("", *([_BIND] if role else []), command)
         return
