@@ -1,5 +1,5 @@
 # Prometheus alerts for the bridge's /metrics. See docs/how-to/monitor.md.
-# Use one scrape job for each bridge instance, with all its replicas: the rules group by `job`.
+# Use one scrape job for each bridge instance and swarm, with all its replicas: the rules group by `job`.
 # Each `runbook_url` is a path in this repository. Prefix it with the URL of your copy of the docs.
 # Test the rules with: promtool test rules config/alerts.test.yml
 groups:
@@ -115,11 +115,15 @@ groups:
           description: Nothing is rotated, and nobody renews the leases.
           runbook_url: docs/how-to/runbook.md#vaultbridgenobodyleads
       - alert: VaultBridgeGone
-        expr: absent(vault_bridge_build_info)
+        # With several jobs, also each one that has had bridges within a week, and now has none.
+        expr: >-
+          absent(vault_bridge_build_info) or
+          (max by (job) (max_over_time(vault_bridge_build_info[7d])) unless on (job) vault_bridge_build_info)
+          and on () count(count by (job) (max_over_time(vault_bridge_build_info[7d]))) > 1
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Prometheus has no metrics from any bridge
+          summary: "Prometheus has no metrics from any bridge{{ with $labels.job }} of the job {{ . }}{{ end }}"
           description: Either no bridge is running, or Prometheus cannot reach one. Leases may expire.
           runbook_url: docs/how-to/runbook.md#vaultbridgegone
       - alert: VaultBridgeStuck

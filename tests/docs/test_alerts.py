@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -41,6 +42,54 @@ def test_each_alert_fires_and_resolves_under_promtool() -> None:
         rule["alertname"] for t in tests for rule in t["alert_rule_test"] if rule["exp_alerts"]
     }
     assert tested == {rule["alert"] for rule in _rules()}
+
+
+_HEALTHY = {
+    "build_info": 1,
+    "leader": 1,
+    "vault_up": 1,
+    "swarm_up": 1,
+    "audit_writable": 1,
+    "config_last_reload_successful": 1,
+    "last_cycle_timestamp_seconds": 10**9,
+    "credential_expires_timestamp_seconds": 10**9,
+    "lease_expires_timestamp_seconds": 10**9,
+}
+
+
+@pytest.mark.delivery
+@pytest.mark.usefixtures("promtool_is_there")
+@pytest.mark.parametrize("other_swarm", ["is healthy", "has the same fault"])
+def test_each_alert_names_its_own_swarm(tmp_path: Path, other_swarm: str) -> None:
+    """The cases of ``alerts.test.yml`` again, with a second job that has the same other labels."""
+    document = yaml.safe_load(ALERTS.with_suffix(".test.yml").read_text())
+    for case in document["tests"]:
+        if other_swarm == "is healthy":
+            labels = '{job="other",instance="a",secret="db"}'
+            case["input_series"] += [
+                {"series": f"{PREFIX}{name}{labels}", "values": f"{value}x2000"}
+                for name, value in _HEALTHY.items()
+            ]
+        else:
+            case["input_series"] += [
+                each | {"series": each["series"].replace('job="bridge"', 'job="other"')}
+                for each in case["input_series"]
+            ]
+        jobs = ["bridge"] if other_swarm == "is healthy" else ["bridge", "other"]
+        for check in case["alert_rule_test"]:
+            alone = check["exp_alerts"]
+            check["exp_alerts"] = [_alert_of(job, alert) for job in jobs for alert in alone]
+            if check["alertname"] == "VaultBridgeGone" and "other" in jobs:
+                check["exp_alerts"] += alone  # no bridge at all is left
+    (tmp_path / "two.yml").write_text(yaml.safe_dump(document | {"rule_files": [str(ALERTS)]}))
+    promtool("test", "rules", str(tmp_path / "two.yml"))
+
+
+def _alert_of(job: str, alert: dict[str, Any]) -> dict[str, Any]:
+    annotations = dict(alert["exp_annotations"])
+    if "job" not in alert["exp_labels"]:
+        annotations["summary"] += f" of the job {job}"
+    return {"exp_labels": alert["exp_labels"] | {"job": job}, "exp_annotations": annotations}
 
 
 def test_each_alert_names_its_section_of_the_runbook() -> None:
