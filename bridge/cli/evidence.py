@@ -201,6 +201,7 @@ def _mask_secrets_in_messages(verdict: ChainVerdict) -> ChainVerdict:
 
 def _print_report(report: AuditReport, *, options: Options, as_csv: bool, as_page: bool) -> None:
     from bridge.evidence.report import csv_of, page_of
+    from bridge.report.terminal.rows import counted
 
     if as_page:
         click.echo(page_of(report), nl=False)
@@ -232,9 +233,11 @@ def _print_report(report: AuditReport, *, options: Options, as_csv: bool, as_pag
     for gap in verdict.unverified:
         say(f"Not verified: {encode.line(gap)}", err=True)
     if not (verdict.faults or verdict.unverified):
-        extent = "the period's" if verdict.losses else len(verdict.records)
+        extent = (
+            "the period's records" if verdict.losses else counted(len(verdict.records), "record")
+        )
         limit = ", which do not cover the period" if report.unrecorded_period else ""
-        say(f"Whole: {extent} records{limit}.", err=True)
+        say(f"Whole: {extent}{limit}.", err=True)
 
 
 def _print_records(records: Sequence[Record]) -> None:

@@ -409,7 +409,8 @@ def _check_signatures(
     ]
     if check is None:
         if signatures:
-            findings.notes.append(f"{len(signatures)} signatures were not verified")
+            which = f"{len(signatures)} signatures were" if signatures[1:] else "1 signature was"
+            findings.notes.append(f"{which} not verified")
         return 0
     signed = 0
     unverifiable: dict[str, list[int]] = {}

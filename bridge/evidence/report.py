@@ -15,7 +15,7 @@ from bridge.model.text.times import duration_text, parse_seconds_or_none, timest
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.version_name import VersionName
-from bridge.report.terminal.rows import abbreviated_list
+from bridge.report.terminal.rows import abbreviated_list, counted
 
 COLUMNS = (
     "seq",
@@ -153,7 +153,7 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     yield "# Rotations of secrets: evidence"
     yield ""
     first, last = (shown[0].get("at"), shown[-1].get("at")) if shown else ("-", "-")
-    span = markdown(f"{len(shown)} records, {first} to {last}")
+    span = markdown(f"{counted(len(shown), 'record')}, {first} to {last}")
     yield f"Made {timestamp(report.made)} from {span}. All times are UTC."
     if record_filter.since is not None or record_filter.until is not None:
         since = (
@@ -179,21 +179,24 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
 
 def _integrity_section(report: AuditReport) -> Iterator[str]:
     verdict = report.verdict
+    records = counted(len(verdict.records), "record")
     yield ""
     yield "## Is the evidence whole?"
     yield ""
     if verdict.faults:
-        yield f"**No.** {len(verdict.faults)} faults:"
+        yield f"**No.** {counted(len(verdict.faults), 'fault')}:"
         yield ""
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     elif verdict.unverified:
-        yield f"**Not verified.** The {len(verdict.records)} records show no fault, but:"
+        yield f"**Not verified.** There is no fault in the {records}, but:"
     elif verdict.losses and not report.unrecorded_period:
         yield "Yes, in this period. Versions and ages that date from outside it may lack records."
     elif report.unrecorded_period:
-        yield f"**Not for this period.** The {len(verdict.records)} records have no gap, but:"
+        yield f"**Not for this period.** There is no gap in the {records}, but:"
+    elif len(verdict.records) == 1:
+        yield "Yes: there is 1 record."
     else:
-        yield f"Yes: {len(verdict.records)} records follow one another without a gap."
+        yield f"Yes: {records} follow one another without a gap."
     yield ""
     if report.unrecorded_period:
         yield (
@@ -209,9 +212,11 @@ def _summary_section(
 ) -> Iterator[str]:
     """Yield the totals, and the secrets that need an auditor's attention."""
     with_rotations = [history for history in histories if history.rotations]
-    counted = {h.secret: _rotations_in_period(h, in_period, report) for h in with_rotations}
-    versions = [rotation for secret_rotations in counted.values() for rotation in secret_rotations]
-    secrets = counted.keys() | report.limits.keys()
+    by_secret = {h.secret: _rotations_in_period(h, in_period, report) for h in with_rotations}
+    versions = [
+        rotation for secret_rotations in by_secret.values() for rotation in secret_rotations
+    ]
+    secrets = by_secret.keys() | report.limits.keys()
     yield from ("", "## Summary", "")
     yield f"- Evidence: {_integrity_text(report)}."
     if report.unrecorded_period:
@@ -352,11 +357,11 @@ def _secret_section(
     yield f"## {markdown(history.secret)}"
     yield ""
     policy = _max_age_policy_text(history.secret, report.limits)
-    counted = _rotations_in_period(history, in_period, report)
-    count = len(counted)
+    rotations = _rotations_in_period(history, in_period, report)
+    count = len(rotations)
     yield (
         f"{policy} "
-        f"{_rotation_count_text(counted)}.{_age_at_period_end_text(history, limit, report.end)}"
+        f"{_rotation_count_text(rotations)}.{_age_at_period_end_text(history, limit, report.end)}"
     )
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
@@ -419,10 +424,12 @@ def _timestamp_at_line_start(line: str) -> str:
     return line.partition(" ")[0]
 
 
-def _rotation_count_text(counted: Sequence[RecordedRotation]) -> str:
-    unchanged = sum(rotation.unchanged and not rotation.is_first_version for rotation in counted)
-    text = f"{sum(rotation.is_rotation for rotation in counted)} rotations"
-    return f"{text}, and {unchanged} versions with unchanged content" if unchanged else text
+def _rotation_count_text(rotations: Sequence[RecordedRotation]) -> str:
+    unchanged = sum(rotation.unchanged and not rotation.is_first_version for rotation in rotations)
+    text = counted(sum(rotation.is_rotation for rotation in rotations), "rotation")
+    if unchanged:
+        text += f", and {counted(unchanged, 'version')} with unchanged content"
+    return text
 
 
 def _age_at_period_end_text(history: SecretHistory, limit: float | None, end: float) -> str:
@@ -551,10 +558,12 @@ def _overlap_period_text(window: Overlap) -> str:
 
 
 def _duration_in_one_unit(seconds: float) -> str:
-    day, hour = 86400, 3600
+    day, hour, minute = 86400, 3600, 60
     if seconds >= 2 * day:
         return f"{seconds / day:.1f} days"
-    return f"{seconds / hour:.1f} hours" if seconds >= 2 * hour else f"{seconds:.0f} s"
+    if seconds >= 2 * hour:
+        return f"{seconds / hour:.1f} hours"
+    return f"{seconds / minute:.0f} minutes" if seconds >= 2 * minute else f"{seconds:.0f} s"
 
 
 def _rotation_outcome_text(rotation: RecordedRotation) -> str:

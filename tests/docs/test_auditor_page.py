@@ -54,5 +54,5 @@ def test_what_an_auditor_asks(quick: Scene) -> None:
     page = (quick.folder / "rotations-q3.md").read_text()
     assert "## Is the evidence whole?" in page
     whole = bash("vault-bridge evidence --report", quick.folder, environ)
-    assert "Policy: `max_age` 90d. 1 rotations." in whole
+    assert "Policy: `max_age` 90d. 1 rotation." in whole
     assert "version 2 in Vault" in whole

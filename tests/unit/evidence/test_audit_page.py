@@ -228,7 +228,7 @@ GONE = record("moved_by_others", 0, 30, service="web", former=2, unused=True) | 
 def test_a_secret_that_no_service_has_any_more_does_not_get_older() -> None:
     limits: dict[str, float | None] = {"db": 5 * DAY}
     page = page_at([*WITHDRAWN[:12], GONE], 40, limits)
-    assert "1 rotations. Not in use since 2026-12-01T00:00:00Z: no service has it.\n" in page
+    assert "1 rotation. Not in use since 2026-12-01T00:00:00Z: no service has it.\n" in page
     assert "**longer than the policy**" not in page.partition("| rotation |")[0]
     new = record("mirrored", 3, 31)
     assert "Not in use since 2026-12-01" in page_at([*WITHDRAWN[:12], GONE, new], 40, limits)
@@ -248,7 +248,7 @@ def test_a_secret_that_was_forgotten_does_not_get_older() -> None:
     done = record("wish_done", 0, 31, asked_by=FORGET) | {"rotation": None, "version": None}
     page = page_at([*WITHDRAWN[:12], *pruned, done], 40)
     sentence = "Forgotten since 2026-12-02T00:00:00Z: the bridge keeps no version of it.\n"
-    assert f"1 rotations. {sentence}" in page
+    assert f"1 rotation. {sentence}" in page
     again = page_at([*WITHDRAWN[:12], *pruned, done, record("mirrored", 3, 35)], 40)
     assert "the newest version is 3, created 2026-12-05" in again
 

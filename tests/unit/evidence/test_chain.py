@@ -129,7 +129,7 @@ def test_signatures_are_of_the_hash_before(answer: str, signed: int) -> None:
     assert checked == [(records[0]["hash"], "s")]
     assert verdict.signed == signed
     assert bool(verdict.faults) == bool(answer)
-    assert verify(lines(records), head).notes == ("1 signatures were not verified",)
+    assert verify(lines(records), head).notes == ("1 signature was not verified",)
 
 
 def test_filter_selects_by_secret_service_and_time() -> None:

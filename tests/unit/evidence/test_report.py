@@ -48,13 +48,19 @@ def test_the_summary_comes_first():
 def test_a_version_from_before_the_records_is_no_rotation():
     records = [*WITHDRAWN[6:12], record("unused", 1, 14), record("pruned", 1, 15)]
     assert outcomes(records) == ["good"]
-    assert "35d. 1 rotations." in page_at(records, 40, LIMIT)
+    assert "35d. 1 rotation." in page_at(records, 40, LIMIT)
     assert outcomes(records[1:]) == ["good"]  # they begin in the middle of the rollout
 
 
 def test_an_unrecorded_version_in_use_is_not_as_young_as_the_new_one():
     assert "in use is 1; the records do not show when" in page_at(WITHDRAWN[6:8], 11, LIMIT)
     assert "unknown age: db." in page_at(WITHDRAWN[6:7], 11, LIMIT)
+
+
+def test_an_age_below_two_hours_is_in_minutes():
+    page = page_at([record("mirrored", 1, 1)], 1554 / DAY)
+    assert ": 26 minutes." in page
+    assert "from 1 record," in page
 
 
 def test_adoption_is_no_rotation():
