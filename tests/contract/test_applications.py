@@ -64,6 +64,32 @@ def test_max_attempts_count_anew_after_an_update_and_limit_the_history(side):
     side.until(lambda: {task["ID"] for task in side.tasks(service)} == last_tasks)
 
 
+def test_the_history_limit_counts_an_old_running_task_and_drops_what_ended_first(side):
+    side.keep_history(3)
+    side.secret("one")
+    side.secret("two")
+    side.secret("bad", POISON)
+    service = side.deploy_checked("api", "one", Failing.NEVER_HEALTHY)
+    side.until_running(service, "one")
+    (old,) = side.running(service)
+    update = {"Order": "start-first", "FailureAction": "rollback", "Monitor": 20 * 10**9}
+    side.edit(service, lambda spec: spec["UpdateConfig"].update(update))
+    for _ in range(3):
+        side.roll(service, "bad")
+        side.until(lambda: side.spec(service) == ("one",))
+        side.until_state(service, "rollback_completed")
+    side.pass_by()
+    assert list(side.running(service)) == [old]
+    assert len(side.tasks(service)) == 3
+
+    side.roll(service, "two")
+    side.until_running(service, "two")
+    side.until_ended(service, "one")
+    side.pass_by()
+    assert len(side.tasks(service)) == 3
+    assert old in {task["ID"] for task in side.tasks(service)}
+
+
 def test_the_task_of_a_global_service_has_no_slot(side):
     side.secret("one")
     side.secret("two")

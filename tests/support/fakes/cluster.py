@@ -371,19 +371,12 @@ class Cluster:
             self.failed.update(ref["SecretID"] for ref in secrets_of(task["Spec"]))
 
     def forget(self) -> None:
-        """Forget ended tasks: those to be removed, and all but the latest of each slot."""
-        count: dict[tuple[str, int], int] = {}
-        kept = []
-        for task in reversed(self.tasks):
-            slot_key = task["ServiceID"], task["Slot"]
-            count[slot_key] = count.get(slot_key, 0) + 1
-            attempts = task["Spec"]["RestartPolicy"].get("MaxAttempts")
-            limit = attempts + 1 if attempts else self.history
-            gone = task["DesiredState"] == "remove" or count[slot_key] > limit
-            # The orchestrator has yet to replace a task that should still run.
-            if not (has_finished(task) and gone and task["DesiredState"] in ("shutdown", "remove")):
-                kept.append(task)
-        self.tasks = kept[::-1]
+        """Forget the ended tasks that are to be removed, or exceed their slot's history limit."""
+        by_slot: dict[tuple[str, int], list[Json]] = {}
+        for task in self.tasks:
+            by_slot.setdefault((task["ServiceID"], task["Slot"]), []).append(task)
+        gone = {task["ID"] for tasks in by_slot.values() for task in self._reaped(tasks)}
+        kept = self.tasks = [task for task in self.tasks if task["ID"] not in gone]
         self._secrets_on_nodes &= {
             (task.get("NodeID", ""), ref["SecretID"])
             for task in kept
@@ -391,8 +384,21 @@ class Cluster:
             for ref in secrets_of(task["Spec"])
         }
         held = {secret for _, secret in self._secrets_on_nodes}
-        for gone in self._store.data.keys() - self._store.secrets.keys() - held:
-            del self._store.data[gone]
+        for secret_id in self._store.data.keys() - self._store.secrets.keys() - held:
+            del self._store.data[secret_id]
+
+    def _reaped(self, slot: list[Json]) -> list[Json]:
+        """Return the tasks that Swarm drops from a slot. Its live tasks count towards the limit."""
+        ended = [task for task in slot if has_finished(task)]
+        if not ended:
+            return []
+        removed = [task for task in ended if task["DesiredState"] == "remove"]
+        attempts = slot[-1]["Spec"]["RestartPolicy"].get("MaxAttempts")
+        excess = len(slot) - len(removed) - (attempts + 1 if attempts else self.history)
+        # The orchestrator has yet to replace a task that should still run.
+        replaced = [task for task in ended if task["DesiredState"] == "shutdown"]
+        replaced.sort(key=lambda task: task["Status"]["Timestamp"])
+        return removed + replaced[: max(0, excess)]
 
 
 def has_finished(task: Json) -> bool:
