@@ -305,7 +305,7 @@ class FakeSwarm:
         labels: Mapping[str, str] | None = None,
         **update: Any,
     ) -> str:
-        """Deploy a service; its tasks run at once.
+        """Deploy a service; its tasks run at once, if a node takes them.
 
         Args:
             replicas: None for a global service.
@@ -344,7 +344,8 @@ class FakeSwarm:
             }
         service_id = self.create(spec)
         for task in self._cluster.of(self._store.services[service_id]):
-            self._cluster.run(task)
+            if "NodeID" in task:  # the others stay pending
+                self._cluster.run(task)
         return service_id
 
     @_changes
