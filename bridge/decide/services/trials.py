@@ -4,6 +4,8 @@ Say that a pipeline deploys `api` every 20 s, and the bake takes 30 s. Each depl
 the alias, which still has the former version, so no single rollout can finish the bake. The bridge
 therefore adds up the time of all those rollouts.
 
+A failure erases that time, because Swarm soon drops the task that shows the failure.
+
 The proof is one task's uptime, and never adds up. Deploys stop interrupting the proof only once the
 alias has the new version.
 """
@@ -62,6 +64,8 @@ def _with_time_since_last_read_added(
     now = context.now
     if service.torn:
         return trial
+    if _has_failed_on_version(service, version, context):
+        return TimeOnAliasedVersion(looked=now)
     if version.id not in service.secret_ids:
         return TimeOnAliasedVersion(
             earlier=trial.earlier + trial.current,
@@ -80,6 +84,14 @@ def _with_time_since_last_read_added(
     elif any(task.state == "starting" and version.id in task.secret_ids for task in tasks):
         trial = replace(trial, starting=trial.starting + gap)
     return replace(trial, looked=now, is_in_spec=True)
+
+
+def _has_failed_on_version(service: Service, version: SecretVersion, context: Context) -> bool:
+    """Return whether a version has a verdict and no new try yet, or a listed task exited on it."""
+    mark = version.quarantine_for(service.id)
+    if mark and not mark.tried:
+        return True
+    return bool(tasks_with_unexpected_exits(service, version, context))
 
 
 def time_on_aliased_version(
