@@ -21,6 +21,7 @@ from bridge.decide.rollout.confirmation import (
 from bridge.decide.rollout.judging.records import (
     drop_abandoned_rollout_records,
     drop_obsolete_blocked_labels,
+    drop_records_of_failed_versions_never_run,
 )
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
@@ -94,6 +95,7 @@ def _plan_labels_and_pruning_of_secret(
         *quarantine_on_first_task_failure(target, rollouts, context),
         *quarantine_failed_alias_version(target, rollouts, context),
         *drop_abandoned_rollout_records(target, rollouts, context),
+        *drop_records_of_failed_versions_never_run(target, rollouts),
         *drop_labels_of_completed_requests(target, rollouts, context),
         *quarantine_lost_in_restore(target, context.now),
         *quarantine_failing_generation(target, context.now),

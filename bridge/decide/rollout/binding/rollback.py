@@ -36,11 +36,13 @@ from bridge.model.stored.marks import (
     VERSION_ID_KEY,
     Quarantine,
     QuarantineCause,
+    RollRecord,
     version_ids_in_references,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.engine_phrases import cause_of_failure
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -66,12 +68,16 @@ class Rollback:
 
 @dataclass(frozen=True, slots=True)
 class _RollbackInput:
-    """The input of the rules that choose a rollback target for one secret of one service."""
+    """The input of the rules that choose a rollback target for one secret of one service.
+
+    ``record`` is that of the rollout which is to be undone, if it has one.
+    """
 
     service: Service
     target: SecretTarget
     current: SecretVersion
     swarm: SwarmView
+    record: RollRecord | None
 
     @property
     def service_id(self) -> str:
@@ -95,8 +101,7 @@ class _RollbackInput:
 
         The rules for withheld versions use this to decide whether a rollback may go there.
         """
-        record = self.current.open_rollout_record(self.service_id)
-        was_baseline = record is not None and version.id in record.baseline_ids
+        was_baseline = self.record is not None and version.id in self.record.baseline_ids
         return replace(
             self.target.facts_of(version),
             service_id=self.service_id,
@@ -120,7 +125,7 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
     failure of the service, or an operator has rolled it back.
     """
     target = case.target
-    record = case.current.open_rollout_record(case.service_id)
+    record = case.record
     if record is None or record.back or record.baseline_ids & target.ended:
         return None
     unusable = (version for version in target.mirrors if version.id in target.ended)
@@ -225,6 +230,10 @@ def _newest_allowed_version(case: _RollbackInput) -> SecretVersion | None:
     return case.target.version_for_service(case.service_id)
 
 
+def _older_good_version(case: _RollbackInput) -> SecretVersion | None:
+    return case.target.good_version_before(case.current, case.service_id)
+
+
 def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretVersion | None:
     """Return a good version that is set aside only because the service itself seemed at fault.
 
@@ -264,6 +273,12 @@ TARGET_RULES_WHEN_QUARANTINED: _Rules = (
     _good_version_quarantined_for_service_fault,
     _usable_baseline,
 )
+_TARGET_RULES_WHEN_FAILED_ELSEWHERE: _Rules = (
+    _baseline_if_vault_lacks_its_versions,
+    _baseline_version,
+    _older_good_version,
+    _usable_baseline,
+)
 
 
 def rollback_target(
@@ -278,12 +293,18 @@ def rollback_target(
         current.blocked_rollout_to(service.id),
         _quarantine_requiring_rollback(current, service, target),
     )
-    if not (block or mark) or current not in target.mirrors:
+    failure = None if mark else _failure_elsewhere_that_service_must_avoid(service, current, swarm)
+    if not (block or mark or failure) or current not in target.mirrors:
         return None
+    record = current.open_rollout_record(service.id)
+    if failure:
+        record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
     # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
-    case = _RollbackInput(service, target, current, swarm)
+    case = _RollbackInput(service, target, current, swarm, record)
     target = replace(target, ended=target.ended | _withheld_version_ids(case))
     case = replace(case, target=target)
+    if failure:
+        return _rollback_from_version_that_failed_elsewhere(case, failure)
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
         rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
@@ -302,6 +323,33 @@ def rollback_target(
     if target.suspect_version_to_try(service.id) not in (None, current):
         return None  # without a rollback target, the suspect may be the only cure
     return Rollback(mark.why)  # the service must leave its version, and cannot
+
+
+def _failure_elsewhere_that_service_must_avoid(
+    service: Service, current: SecretVersion, swarm: SwarmView
+) -> str | None:
+    """Describe the failure on another service for which a service at 0 must leave its version.
+
+    Only a service that has baked on a failed version keeps it. One that has tasks gets a verdict of
+    its own. The result is None for a job that an update would run.
+    """
+    if service.desired_tasks or service.update_would_rerun or not current.quarantined:
+        return None
+    if current.is_rollout_complete or current.has_baked(service.id):
+        return None
+    for service_id, why in current.quarantines(QuarantineCause.FAILURE).items():
+        other = swarm.service_by_id.get(service_id)
+        return f"it failed on {other.name if other else 'another service'}: {cause_of_failure(why)}"
+    return None
+
+
+def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str) -> Rollback | None:
+    # This restarts no task, so it does not wait to see whether a newer version may follow at once.
+    rollback = _rollback_from_first_matching_rule(_TARGET_RULES_WHEN_FAILED_ELSEWHERE, case, why)
+    newest = _newest_allowed_version(case)
+    if rollback or (newest and case.current.order < newest.order):
+        return rollback
+    return Rollback(why)
 
 
 def _quarantine_requiring_rollback(

@@ -580,6 +580,28 @@ def drop_abandoned_rollout_records(
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
+def drop_records_of_failed_versions_never_run(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+) -> Iterator[Annotate]:
+    """Drop a failed version's records for the services that have left it without running a task.
+
+    After a `retry`, such a service would seem to have been moved away from the version by hand.
+    """
+    for version in target.mirrors:
+        if not version.failed_service_ids:
+            continue
+        drop = set()
+        for service in (rollout.service for rollout in rollouts):
+            has_left = version.id not in service.secret_ids and not service.torn
+            if has_left and version.is_unproved_for_lack_of_tasks(service.id):
+                drop.add(ROLL + service.id)
+        if drop:
+            why = "the services without tasks have left it"
+            yield Annotate.for_version(
+                version, reason=Reason.SUPERSEDED, why=why, drop=frozenset(drop)
+            )
+
+
 def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     """Return whether a service still needs its open rollout record on a version.
 
