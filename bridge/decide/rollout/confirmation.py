@@ -9,6 +9,9 @@ aliases and the next credential need not wait. But v2 also gets the label ``unco
 names the service. While v2 has that label, no older version is unused, `wait` does not succeed, and
 no ``good`` event is recorded. The service's name is removed from the label only when one of its
 tasks works as its ``kind`` demands, or stays up.
+
+A service may also begin to exit with 0 after v2 was proved, as one that only prints the secret
+does. That doubt ends with the service, and the earlier proof stands.
 """
 
 from __future__ import annotations
@@ -21,7 +24,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import (
-    must_wait_until_version_is_confirmed,
     runs_assumed_to_be_worker_runs,
     steps_to_declare_kind,
 )
@@ -47,7 +49,7 @@ def services_blocking_confirmation(
 
     These are services whose tasks have only exited with 0, so that each may be a worker or a
     failing server. The names are stored in the version's ``unconfirmed`` label. A name stays there
-    even if its service is removed from the swarm.
+    even if its service is removed from the swarm; but see ``_end_late_doubts_of_removed_services``.
     """
     names = set(version.unconfirmed.services if version.unconfirmed else ())
     for rollout in rollouts:
@@ -172,7 +174,9 @@ def plan_unconfirmed_labels_and_holds(
             if ends_at < inf:
                 wake.append(ends_at)
     others = (version for version in versions.values() if version.id not in written)
-    marks = (mark for version in others for mark in _update_unconfirmed_label(version, rollouts))
+    marks = [mark for version in others for mark in _update_unconfirmed_label(version, rollouts)]
+    if not (marks or context.swarm.has_unparsed_objects):  # one write of a label at a time
+        marks += _end_late_doubts_of_removed_services(target, rollouts)
     return Decision(chains=each_action_in_own_chain(*marks), holds=tuple(holds), wake=tuple(wake))
 
 
@@ -222,12 +226,13 @@ def _holds_for_removed_services(
     """Yield a hold for each service that was removed before it had confirmed the version.
 
     The same applies to a service that still exists, but no longer has the secret. In both cases the
-    service's name stays in the version's ``unconfirmed`` label.
+    service's name stays in the version's ``unconfirmed`` label. A version that was proved before
+    the doubt arose gets no hold.
     """
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
     for version in (in_use or target.mirrors)[:1]:
-        if version.unconfirmed is None or not must_wait_until_version_is_confirmed(version, swarm):
+        if version.unconfirmed is None or version.is_proved:
             continue
         message = (
             f"its tasks exited with 0, and it was removed or lost the secret before one confirmed"
@@ -246,6 +251,25 @@ def _holds_for_removed_services(
                 message=message,
                 steps=steps,
             )
+
+
+def _end_late_doubts_of_removed_services(
+    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+) -> Iterator[Annotate]:
+    """Take the services that no longer have the secret out of the labels of proved versions."""
+    users = {rollout.service.name for rollout in rollouts}
+    for version in target.all_versions:
+        label = version.unconfirmed
+        if label is None or not version.is_proved or label.services <= users:
+            continue
+        gone = ", ".join(sorted(label.services - users))
+        why = f"its proof stands, since {gone} no longer has the secret"
+        if names := label.services & users:
+            put = {UNCONFIRMED: replace(label, services=names).write()}
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+        else:
+            drop = frozenset({UNCONFIRMED})
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
 def _update_unconfirmed_label(
