@@ -8,6 +8,7 @@ exactly as with ``kind: server``: an exit with 0 is a failure. A service is *of 
 if one of these holds:
 
 1. A slot had two exits with 0 in a row on the former version, each within ten minutes of its start.
+   One is enough after the rollback from a failed version, whose failure counts as the first.
 2. Its restart delay is ten minutes or more, and a task has exited with 0.
 3. It was of unknown kind, and nothing has shown its kind since. A new version changes nothing.
 
@@ -21,6 +22,7 @@ from __future__ import annotations
 
 from math import inf
 
+from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
 from bridge.model.swarm.task_history import EXIT_OUTCOMES, Slot, TaskHistory
@@ -65,7 +67,12 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
         return inf
 
     history = TaskHistory.of(service, tasks)
-    exited_at = max((_last_repeated_exit_at(slot, service) for slot in history.slots), default=0.0)
+    # A rollout and its rollback push the exit before them out of Swarm's task history. Until
+    # the next rollout, one exit must still count as a failure, so that the verdict is withdrawn.
+    needed = 1 if is_leaving and _is_rolled_back_from_failure(service, swarm) else 2
+    exited_at = max(
+        (_last_repeated_exit_at(slot, service, needed) for slot in history.slots), default=0.0
+    )
     if not (was_unknown or (exited_at and _are_exits_normal_behaviour(service, swarm, is_leaving))):
         return 0.0
 
@@ -75,14 +82,27 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
     return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
 
 
-def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
-    """Return when a slot's tasks last exited with 0 twice in a row, each within ten minutes.
+def _is_rolled_back_from_failure(service: Service, swarm: SwarmView) -> bool:
+    """Return whether a service has left a version that failed, and has not stayed up since."""
+    for in_spec in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
+        for version in swarm.versions_of(in_spec.instance, in_spec.secret):
+            if version.order <= in_spec.order:
+                break  # the newest come first
+            mark = version.quarantine_for(service.id)
+            if mark and mark.by in FAILURE_CAUSES and not mark.is_final:
+                return True
+    return False
 
-    Only tasks with the service's present secrets count. The result is 0 if that never happened, or
-    if a task has lasted for ten minutes since.
+
+def _last_repeated_exit_at(slot: Slot, service: Service, needed: int) -> float:
+    """Return when a slot's tasks last exited with 0 repeatedly, each within ten minutes.
+
+    That takes two exits in a row, or ``needed`` for the slot's latest exits. Only tasks with the
+    service's present secrets count. The result is 0 if that never happened, or if a task has lasted
+    for ten minutes since.
     """
     runs = {run.task.id: run.seconds for run in slot.runs(service.restart_delay)}
-    exited_at, in_a_row = 0.0, 0
+    exited_at, latest_exit_at, in_a_row = 0.0, 0.0, 0
     for position, task in enumerate(slot.tasks):
         successors = slot.tasks[position + 1 :]
         ended_at = successors[0].created if successors else task.seen
@@ -91,11 +111,12 @@ def _last_repeated_exit_at(slot: Slot, service: Service) -> float:
             exited_at, in_a_row = 0.0, 0
         elif task.id in runs and service.secret_ids <= task.secret_ids:
             in_a_row += 1
+            latest_exit_at = task.seen
             if in_a_row > 1:
                 exited_at = task.seen
         elif slot.outcomes[position] in EXIT_OUTCOMES:
             in_a_row = 0
-    return exited_at
+    return latest_exit_at if in_a_row >= needed else exited_at
 
 
 def _are_exits_normal_behaviour(service: Service, swarm: SwarmView, is_leaving: bool) -> bool:

@@ -12,7 +12,8 @@ from bridge.model.configuration.desired import FileFields, Mapping, ServiceKind
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from tests.support.fakes.cluster import HASTY
+from tests.support.fakes.cluster import HASTY, POISON
+from tests.support.fakes.store import references
 from tests.support.one_service import NANO
 from tests.unit.decide.rollout.exit_scenes import Exiting
 
@@ -181,3 +182,84 @@ def test_a_long_proof_says_why():
     day.is_stopped_after(3600)
     day.vault.write("db", "db2")
     day.until(lambda: "outlasts rollout.timeout" in day.status()[1].message, 90)
+
+
+def with_a_passing_reader():
+    """Return a day on which ``db_v2`` is proved, and then read by a service that exits with 0."""
+    day = Day()
+    day.rotate("db2")
+    day.awaits_freed_value()
+    day.swarm.workers["cat"] = 1
+    secrets = references(day.swarm.service(day.api)["Spec"])
+    reader = day.swarm.deploy("cat", 1, "pause", secrets=secrets, restart={"Delay": 5 * NANO})
+    day.until(lambda: day.version(2).unconfirmed, 40)
+    assert day.status()[1].reason == Reason.KIND_UNKNOWN
+    day.events.clear()
+    return day, reader
+
+
+@pytest.mark.parametrize("end", ["is removed", "loses the secret", "is removed with the stack"])
+def test_a_doubt_that_arose_after_the_proof_ends_with_its_service(end):
+    day, reader = with_a_passing_reader()
+    if end == "loses the secret":
+        day.swarm.edit(reader, lambda spec: references(spec).clear())
+    else:
+        day.swarm.remove_service(reader)
+    if end == "is removed with the stack":
+        day.swarm.remove_service(day.api)
+    assert day.status()[1].reason != Reason.KIND_UNKNOWN  # even before the next cycle
+    day.seconds_pass(6)
+    assert day.version(2).unconfirmed is None
+    assert Event.GOOD not in day.events
+    if end != "is removed with the stack":
+        assert day.status()[0] == 0
+        assert day.awaits_freed_value() == (1, [1])
+
+
+def test_such_a_doubt_outlasts_the_removal_of_another_service():
+    day, _ = with_a_passing_reader()
+    day.swarm.remove_service(day.api)
+    day.seconds_pass(6)
+    assert day.version(2).unconfirmed.services == {"cat"}
+
+
+def with_a_loop_that_has_run_once(action="pause", history=5):
+    day = Day()
+    secrets = references(day.swarm.service(day.api)["Spec"])
+    day.swarm.remove_service(day.api)
+    day.swarm.keep_history(history)
+    day.swarm.workers["api"] = 3
+    update = {"Order": "stop-first", "Monitor": 5 * NANO}
+    day.api = day.swarm.deploy(
+        "api", 1, action, secrets=secrets, restart={"Delay": 300 * NANO}, **update
+    )
+    day.seconds_pass(20)
+    day.events.clear()
+    return day
+
+
+@pytest.mark.parametrize("history", [2, 5])
+def test_a_rollback_does_not_reset_the_count_of_exits(history):
+    day = with_a_loop_that_has_run_once(history=history)
+    day.vault.write("db", "right")
+    day.seconds_pass(200)
+    assert [value for _, value in day.sent] == ["right", "db1", "right"]
+    assert day.status()[1].reason == Reason.KIND_UNKNOWN
+    day.assert_unconfirmed()
+    day.declare(ServiceKind.WORKER)
+    assert day.awaits_freed_value() == (1, [1])
+
+
+def test_such_a_loop_is_not_tried_for_ever_on_a_value_that_crashes():
+    day = with_a_loop_that_has_run_once()
+    day.vault.write("db", POISON)
+    day.seconds_pass(400)
+    assert (day.spec, day.status()[0]) == ("db1", Exit.ROLL_FAILED)
+    assert len(day.sent) <= 6
+
+
+def test_such_a_loop_blames_no_version_if_swarm_rolls_it_back():
+    day = with_a_loop_that_has_run_once("rollback")
+    day.vault.write("db", "right")
+    day.until(lambda: day.version(2).was_rolled_back_for_short_worker_run(day.api), 90)
+    assert not day.version(2).failed_service_ids
