@@ -19,6 +19,7 @@ from bridge.decide.rollout.situations.availability import (
     versions_with_label_about_service,
 )
 from bridge.decide.services.retired import is_rolled_back_by_swarm
+from bridge.decide.services.start_times import measured_start_seconds
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
@@ -50,8 +51,7 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
     if service.runs_to_completion or not service.desired_tasks:
         return {}
     if _are_all_desired_tasks_up(rollout) and not rollout.observed.crashing:
-        running = (task for task in rollout.observed.tasks if task.running and task.created)
-        start = max((max(0.0, task.seen - task.created) for task in running), default=None)
+        start = measured_start_seconds(service, rollout.context)
         return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
     for version in binding.target.all_versions:
