@@ -71,6 +71,9 @@ CREDENTIAL_LOOKUP_INTERVAL = 3600.0
 CREDENTIAL_LOOKUP_RETRY = 60.0
 """Seconds until the look-up of the bridge's own credential is retried, if Vault did not answer."""
 
+CREDENTIAL_FILE_INTERVAL = 5.0
+"""Seconds between reads of a JWT's or a certificate's expiry, which may be only minutes away."""
+
 LEADER_REFRESH_TIMEOUT = 0.2
 """Timeout in seconds for prompting the leader to read Vault; its answer is not needed."""
 
@@ -142,6 +145,7 @@ class Loop:
         self._publish = publish or (lambda _: None)
         self._credential_lookup_due = 0.0 if configuration.settings.http else inf
         self._credential_expiry: float | None = None
+        self._is_expiry_in_file = configuration.settings.vault.auth.states_its_expiry
         self._is_token_expiring = False
         self._event_pace = EventRateLimiter()
         self._resumed_at = self._clock.boot()
@@ -336,7 +340,13 @@ class Loop:
             # Look up now: the token may expire within the hour, or a new token has replaced it.
             self._is_token_expiring = not self._is_token_expiring
             self._credential_lookup_due = now
-        if now >= self._credential_lookup_due and not vault_problem_message(world.vault):
+        if now < self._credential_lookup_due:
+            return self._credential_expiry
+        if self._is_expiry_in_file:  # it is known even while Vault refuses the login
+            self._credential_lookup_due = now + CREDENTIAL_FILE_INTERVAL
+            with suppress(Cancelled):
+                self._credential_expiry = self._wiring.vault.credential_expiry()
+        elif not vault_problem_message(world.vault):
             self._credential_lookup_due = now + CREDENTIAL_LOOKUP_RETRY
             with suppress(Cancelled, VaultError):
                 self._credential_expiry = self._wiring.vault.credential_expiry()

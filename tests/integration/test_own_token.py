@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
+from itertools import count
 from typing import Any
 
 import pytest
 
+from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.text.times import parse_seconds
 from bridge.servers.vault import Vault
 from tests.support.lab import Lab
 from tests.support.processes import eventually, free_port
+from tests.support.proxy import Answer, Exchange, Phase
 
 HOUR = 3600
 
@@ -155,3 +158,30 @@ def test_check_blames_no_policy_for_a_token_bound_elsewhere(
     assert "token_bound_cidrs" in error["message"]
     assert not [finding for finding in findings if "capabilities = " in finding["message"]]
     assert "token_bound_cidrs" in lab.status(code=None)["db"]["message"]
+
+
+@pytest.mark.parametrize(
+    ("phase", "failing"),
+    [(Phase.AFTER, {1}), (Phase.BEFORE, {2}), (Phase.BEFORE, {2, 3, 4})],
+    ids=["a lost answer", "one failure", "an outage"],
+)
+def test_failed_requests_do_not_leave_the_token_at_its_maximum(
+    lab: Lab, policy: str, phase: Phase, failing: set[int]
+) -> None:
+    token = lab.vault.make_token(policy, ttl="2h")
+    lab.token_file.write_text(token)
+    proxy, _ = lab.through_proxies()
+    renewals = count(1)
+
+    def fail(exchange: Exchange, now: Phase) -> None:
+        if now == phase and "renew-self" in exchange.path and next(renewals) in failing:
+            raise Answer(502, b"Bad Gateway", "text/html")
+
+    proxy.hook = fail
+    settings = VaultSettings(address=proxy.address, auth=TokenFile(str(lab.token_file)))
+    with closing(Vault(settings)) as vault:
+        with suppress(VaultUnreachable):
+            vault.credential_expiry()
+        if len(failing) > 1:  # a command has given up by now, and a running bridge goes on
+            vault.renew_token_if_due()
+    assert round(lab.vault.put("auth/token/lookup", token=token)["data"]["ttl"] / HOUR) == 2

@@ -11,6 +11,8 @@ from bridge.cli.wait.token import UserTokenRenewer
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.servers.vault import Vault
 from tests.integration.vault_status import enable
+from tests.support.processes import eventually
+from tests.support.proxy import Phase
 
 TTL = 8
 
@@ -74,3 +76,28 @@ def test_a_token_is_never_shortened_and_no_refusal_is_an_error(lab, options, sel
     after = lab.vault.put("auth/token/lookup", token=token)["data"]
     assert after["expire_time"][:19] >= before[:19]
     assert after["ttl"] < 300
+
+
+def test_a_token_is_short_after_each_request_and_a_capped_renewal_is_announced(lab):
+    """So neither a failed request nor a killed job can leave it long."""
+    mount, role = lab.name("approle"), {"token_ttl": f"{TTL}s", "token_max_ttl": f"{2 * TTL}s"}
+    role_id, secret_id = lab.vault.make_approle(mount, "default", **role)
+    login = lab.vault.put(f"auth/{mount}/login", role_id=role_id, secret_id=secret_id)
+    token, ttls, warnings = login["auth"]["client_token"], [], []
+    proxy, _ = lab.through_proxies()
+
+    def note_ttl(_exchange, phase):
+        if phase == Phase.AFTER:
+            ttls.append(lab.vault.put("auth/token/lookup", token=token)["data"]["ttl"])
+
+    proxy.hook = note_ttl
+    settings = VaultSettings(address=proxy.address, auth=TokenFile(""))
+    with closing(Vault.with_token(settings, token)) as vault:
+        users_token = UserTokenRenewer(vault, warnings.append)
+        users_token.warning(1800)
+        vault.token_expiry()
+        assert max(ttls) <= TTL
+        eventually(lambda: users_token.poll(dict) or warnings)
+    assert max(ttls) <= TTL
+    (warning,) = warnings
+    assert "does not renew it further" in warning

@@ -108,7 +108,7 @@ def wait(
     from bridge.runtime.clock import boot_clock
 
     with open_vault_with_user_token(os.environ) as vault:
-        token = UserTokenRenewer(vault)
+        token = UserTokenRenewer(vault, lambda line: say(line, err=True))
         reader = RotationStatusReader(
             vault, path, prefixes, instances, lambda line: say(line, err=True)
         )

@@ -123,8 +123,8 @@ WATCH_PERIOD_WANTED = _leader_only_metric(
 )
 CREDENTIAL_EXPIRES = _leader_only_metric(
     "credential_expires_timestamp_seconds",
-    "When the bridge's own secret id or token file expires, in Unix time;"
-    " absent where that is unknown.",
+    "When the bridge's own secret id, token file, certificate or JWT expires, in Unix time;"
+    " absent where that is unknown, or a short-lived one is replaced in time.",
 )
 
 AUDIT_WRITABLE = _leader_only_metric(

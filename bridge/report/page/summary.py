@@ -193,7 +193,7 @@ def _own_credential_expiry_banners(expires: float | None, now: float) -> Iterato
     """Yield a warning if the bridge's own Vault credential, which nothing renews, expires soon."""
     if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
         title = f"The bridge's own credential expires {relative_time(expires - now)}"
-        text = f"Its secret id or token for Vault expires at {exact_time(expires)}."
+        text = f"Its login for Vault expires at {exact_time(expires)}."
         yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 

@@ -18,6 +18,7 @@ from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_path
+from bridge.servers.vault.login_end import LoginEnd, read_certificate_end, read_login_end
 from bridge.servers.vault.session import Session, data_of, error_for_response
 from bridge.servers.vault.static import StaticRoleClient
 from bridge.servers.vault.token_expiry import TokenExpiry
@@ -202,7 +203,22 @@ class Vault:
 
     def credential_expiry(self) -> float | None:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
-        return self._session.run_cancellable(self._login.credential_expiry)
+        at = self._session.run_cancellable(self._login.credential_expiry)
+        certificate = self._client_certificate_end()
+        # The caller keeps the answer for an hour, too long to tell whether a program is late.
+        if certificate is None or certificate.is_short_lived:
+            return at
+        return min(certificate.at, at or certificate.at)
+
+    def ends_stated_in_files(self) -> list[LoginEnd]:
+        """Return the expiry of each certificate or JWT with which the bridge reaches Vault."""
+        ends = read_login_end(self._settings.auth), self._client_certificate_end()
+        return [end for end in ends if end]
+
+    def _client_certificate_end(self) -> LoginEnd | None:
+        """Return the expiry of ``vault.cert_file``, unless the login has its own certificate."""
+        file = "" if self._settings.auth.client_certificate else self._settings.cert_file
+        return read_certificate_end(file) if file else None
 
     credential_end = credential_expiry  # released name
 

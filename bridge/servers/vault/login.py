@@ -10,6 +10,7 @@ and the others wait for it.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -25,8 +26,10 @@ from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
 from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
+from bridge.servers.vault.login_end import LoginEnd, read_login_end
 from bridge.servers.vault.token_expiry import (
     TokenExpiry,
+    TokenLeftLong,
     find_token_expiry,
     is_renewal_capped_by_max_ttl,
 )
@@ -91,6 +94,10 @@ class _Token:
         is_ttl_unknown: Whether its lookup failed, so that its TTL is unknown.
         has_limited_uses: Whether each request uses it up a little.
         is_cut_short: Whether its latest renewal has reached a maximum TTL.
+        increment: The TTL to ask for at each renewal of a token from a file; None for Vault's
+            choice. Vault would repeat the last TTL, even that of an interrupted search for the
+            token's maximum.
+        is_left_long: Whether it may have its maximum TTL, which the next renewal corrects.
     """
 
     text: str = field(repr=False)
@@ -103,10 +110,12 @@ class _Token:
     is_ttl_unknown: bool = False
     has_limited_uses: bool = False
     is_cut_short: bool = False
+    increment: int | None = None
+    is_left_long: bool = False
 
     @property
     def renew_at(self) -> float:
-        return self.sent + self.ttl * RENEW_AT
+        return self.sent if self.is_left_long else self.sent + self.ttl * RENEW_AT
 
     @property
     def replace_at(self) -> float:
@@ -165,6 +174,9 @@ class Login:
         """The requests that Vault has granted to a token that may not look itself up."""
         self._unlimited_files: Files | None = None
         """The files whose secret id Vault has reported to have unlimited uses."""
+        self._known_end: tuple[Files, LoginEnd] | None = None
+        """The expiry of the secret id or token in these files, which Vault forgets with them."""
+        self._first_file_end: float | None = None
         self._next_try = 0.0
         self.count = 0
         self._lock = threading.RLock()
@@ -204,6 +216,10 @@ class Login:
             return
         with self._lock:
             if self._token and self._token.text == dead_token:
+                if self._token.ttl and self._auth.bearer_file:
+                    at = time.time() + self._token.sent + self._token.ttl - self._clock()
+                    end = LoginEnd(name="token", file=self._auth.bearer_file, at=at)
+                    self._known_end = self._token_files, end
                 self._token = None
 
     def revoke(self) -> None:
@@ -343,6 +359,8 @@ class Login:
                 f"{REFUSED_TOKEN_HINT}",
             )
         if not self._auth.logs_in:
+            if end := self._past_end(self._token_files):
+                raise LoginRefused(end.text(end.at), hint=end.remedy, everywhere=False)
             raise LoginRefused(
                 "Vault does not know the bridge's token",
                 hint=f"put a fresh one into its file; if it is fresh, {REFUSED_TOKEN_HINT}",
@@ -421,24 +439,45 @@ class Login:
         return self._token.role if self._token else ""
 
     def credential_expiry(self) -> float | None:
-        """Return when the secret id or the file's token expires, in seconds since the epoch.
+        """Return when the credential in the login's file expires, in seconds since the epoch.
 
-        None if that is unknown, or an agent seems to replace the token.
+        None if that is unknown, or a program seems to replace the credential in time.
 
         Raises:
-            VaultError: As ``token``.
+            VaultError: As ``token``, unless the file states the expiry.
         """
+        if self._auth.states_its_expiry:
+            return self._expiry_stated_in_file()
         if not self._auth.logs_in:
             expiry = self.token_expiry()
             return expiry.at if expiry and not expiry.like_an_agents else None
         self.token()
         expiration = str((self._look_up_secret_id() or {}).get("expiration_time", _NEVER))
         try:
-            return None if expiration == _NEVER else parse_nanoseconds(expiration) / 1e9
+            at = None if expiration == _NEVER else parse_nanoseconds(expiration) / 1e9
         except ValueError:
             return None
+        if at and self._auth.secret_id:
+            end = LoginEnd(name="secret id", file=self._auth.secret_id.path, at=at)
+            self._known_end = self._token_files, end
+        return at
 
     credential_end = credential_expiry  # released name
+
+    def _expiry_stated_in_file(self) -> float | None:
+        end = read_login_end(self._auth)
+        if end is None:
+            return None
+        self._first_file_end = self._first_file_end or end.at
+        was_replaced = end.at > self._first_file_end
+        return None if end.is_left_to_program(time.time(), was_replaced=was_replaced) else end.at
+
+    def _past_end(self, files: Files) -> LoginEnd | None:
+        """Return the expiry of the credential in ``files``, if it is known and has passed."""
+        end = read_login_end(self._auth)
+        if self._known_end and self._known_end[0] == files:
+            end = self._known_end[1]
+        return end if end and end.at <= time.time() + MIN_EXPIRY_MARGIN else None
 
     @property
     def is_token_at_max_ttl(self) -> bool:
@@ -454,7 +493,13 @@ class Login:
             text, token = self.token(), self._token
             if token and not token.ttl and not token.is_ttl_unknown:
                 return None  # it does not expire
-            return find_token_expiry(self._http.api(text))
+            is_users = bool(self._credential.given or self._credential.tokenless)
+            try:
+                return find_token_expiry(self._http.api(text), may_renew=not is_users)
+            except TokenLeftLong:
+                if token:
+                    self._token = replace(token, is_left_long=True)
+                raise
 
     def _look_up_secret_id(self) -> Json | None:
         """Return the secret id's data: empty if Vault has none, None if Vault does not say."""
@@ -499,7 +544,7 @@ class Login:
         """Renew the token. No failure is final: a policy may be repaired, a standby catch up."""
         replaceable = self._auth.logs_in
         try:
-            answer = self._http.api(token.text).tokens.renew_self()
+            answer = self._http.api(token.text).tokens.renew_self(increment=token.increment)
             if answer.get("wrap_info"):
                 granted = float(self._http.api(token.text).tokens.lookup_self()["data"]["ttl"]) + 1
             else:
@@ -521,6 +566,7 @@ class Login:
                 ttl=granted,
                 renewable=not at_max_ttl,
                 is_cut_short=is_renewal_capped_by_max_ttl(answer),
+                is_left_long=False,
             )
 
     def _retry_token_lookup(self, token: _Token, now: float) -> None:
@@ -583,6 +629,7 @@ class Login:
                 ttl=ttl,
                 renewable=bool(data.get("renewable")) and ttl > 0,
                 initial_ttl=ttl,
+                increment=max(int(data.get("creation_ttl") or 0), int(ttl)) or None,
             )
         except (HttpError, NotVault, KeyError, TypeError, ValueError):
             return _Token(text=text, sent=sent, is_ttl_unknown=True)
@@ -615,7 +662,14 @@ class Login:
         try:
             answer = self._send_login(body)["auth"]
         except HttpError as error:
-            raise self._error_for_failed_login(files, error) from None
+            refusal = self._error_for_failed_login(files, error)
+            raise self._error_if_expired(files, refusal.message) or refusal from None
+        except VaultUnreachable as error:
+            # Vault answers an expired certificate with a 500. A sealed Vault stays an outage.
+            if not error.status or error.everywhere:
+                raise
+            failure = f"the login at auth/{self._auth.mount} was answered with {error.status}"
+            raise self._error_if_expired(files, failure) or error from None
         except (KeyError, TypeError):
             answer = None
         if not isinstance(answer, dict):
@@ -647,6 +701,14 @@ class Login:
         self._refused_files, self._refusal_times = files, (*self._refusal_times, self._clock())
         return refused
 
+    def _error_if_expired(self, files: Files, failure: str) -> LoginRefused | None:
+        """Return the error for a failed login whose credential has expired; otherwise None."""
+        end = self._past_end(files)
+        if end is None:
+            return None
+        error = LoginRefused(f"{end.text(end.at)}, and {failure}", hint=end.remedy)
+        return self._record_denial(files, error)
+
     def _record_denial(self, files: Files, error: LoginRefused) -> LoginRefused:
         self._last_denial = files, self._clock() + LOGIN_RETRY_SECONDS, error
         return error
@@ -660,6 +722,8 @@ class Login:
         if self._refusal_times and self._refusal_times[-1] <= now - LOCKOUT_SECONDS:
             self._refusal_times = ()  # Vault resets its count after this long without a refusal
         if self._refusal_times and self._refused_files == files:
+            if end := self._past_end(files):
+                raise LoginRefused(end.text(end.at), hint=end.remedy)
             raise LoginRefused(
                 "Vault has refused the bridge's credential, and its files have not changed since",
                 hint="put a fresh one in place; the same one is not tried again for a while,"

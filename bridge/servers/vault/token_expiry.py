@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+import time
 from dataclasses import dataclass
 from math import inf
 
-from bridge.errors import PARSE_ERRORS, NotVault
+from bridge.errors import PARSE_ERRORS, NotVault, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault.http import HttpError, HvacAdapter, Json
+from bridge.servers.vault.login_end import SHORT_LIFETIME
 
 _PROBE_INCREMENT = 10 * 365 * 86400
 """Seconds by which a token is renewed to find its maximum TTL."""
@@ -16,8 +17,12 @@ _PROBE_INCREMENT = 10 * 365 * 86400
 _TTL_CAPPED_WARNING = "TTL value is capped"
 """Vault's warning for a renewal that reaches the maximum TTL."""
 
-_MAX_AGENT_TOKEN_TTL = 7 * 86400.0
-"""Seconds; a shorter-lived token of a machine's login would be about to expire all its life."""
+_RESTORE_PAUSES = (0.0, 0.5, 2.0)
+"""Seconds before each attempt to give a token its usual TTL again."""
+
+
+class TokenLeftLong(VaultUnreachable):
+    """A token may still have the long TTL with which its maximum was found."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,18 +39,23 @@ class TokenExpiry:
     like_an_agents: bool
 
 
-def find_token_expiry(api: HvacAdapter) -> TokenExpiry | None:
+def find_token_expiry(api: HvacAdapter, *, may_renew: bool = True) -> TokenExpiry | None:
     """Return the end of the token of ``api``; None if it has none, or Vault does not say.
 
     The ``token_explicit_max_ttl`` of a periodic token role shows only in the token's last period.
 
+    Args:
+        may_renew: Whether the token may be renewed to its maximum for a moment. Without that, the
+            maximum of a mount or a role stays unknown.
+
     Raises:
+        TokenLeftLong: The token may have kept its maximum TTL.
         VaultUnreachable: Vault gives no usable answer.
     """
     try:
         token = api.tokens.lookup_self()["data"]
-        at = _find_maximum_expiry(api, token)
-        is_short_lived = at - token["creation_time"] < _MAX_AGENT_TOKEN_TTL
+        at = _find_maximum_expiry(api, token) if may_renew else stated_expiry_limit(token)
+        is_short_lived = at - token["creation_time"] < SHORT_LIFETIME
         # A person's login has the name or `callback` at the end of its path.
         is_machines = str(token.get("path")).endswith("/login")
     except (HttpError, NotVault, *PARSE_ERRORS):
@@ -58,27 +68,49 @@ def is_renewal_capped_by_max_ttl(renewal: Json) -> bool:
     return any(_TTL_CAPPED_WARNING in warning for warning in renewal.get("warnings") or ())
 
 
-def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
+def stated_expiry_limit(token: Json) -> float:
+    """Return the latest expiry that a token's lookup shows, despite renewals; else infinity."""
     if not token.get("expire_time"):
         return inf
     if not token.get("renewable"):
         return _parse_expire_time(token)
+    if token.get("explicit_max_ttl"):
+        return float(token["creation_time"] + token["explicit_max_ttl"])
+    return inf
+
+
+def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
+    if not (token.get("expire_time") and token.get("renewable")):
+        return stated_expiry_limit(token)
     # No lookup shows the maximum TTL of a mount or a role. A renewal beyond it is cut to it.
+    must_restore = not token.get("period")  # a periodic token's renewals ignore the increment
     try:
-        answer = api.tokens.renew_self(increment=_PROBE_INCREMENT)
-    except HttpError:
-        return _parse_expire_time(token)  # nobody can renew it
-    try:
+        try:
+            answer = api.tokens.renew_self(increment=_PROBE_INCREMENT)
+        except HttpError:
+            must_restore = False
+            return _parse_expire_time(token)  # nobody can renew it
         if is_renewal_capped_by_max_ttl(answer):
             return _parse_expire_time(api.tokens.lookup_self()["data"])
     finally:
-        # Give it the TTL of an ordinary renewal again, but no less than it had.
-        if not token.get("period"):
-            with suppress(HttpError):
-                api.tokens.renew_self(increment=max(token["creation_ttl"], token["ttl"] + 1))
-    if token.get("explicit_max_ttl"):  # of a periodic token, whose renewals ignore the increment
-        return float(token["creation_time"] + token["explicit_max_ttl"])
-    return inf
+        if must_restore:  # also if the renewal got no answer (I13)
+            _restore_ttl(api, token)
+    return stated_expiry_limit(token)
+
+
+def _restore_ttl(api: HvacAdapter, token: Json) -> None:
+    """Give a token the TTL of an ordinary renewal again, but no less than it had."""
+    for pause in _RESTORE_PAUSES:
+        time.sleep(pause)
+        try:
+            api.tokens.renew_self(increment=max(token["creation_ttl"], token["ttl"] + 1))
+        except (HttpError, VaultUnreachable):
+            continue
+        return
+    raise TokenLeftLong(
+        "the bridge's token may have been renewed to its maximum TTL, and was not set back",
+        hint="a running bridge sets it back with its next renewal",
+    )
 
 
 def _parse_expire_time(token: Json) -> float:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import socket
+import time
 from typing import Any
 
 import requests
@@ -23,6 +24,7 @@ from bridge.servers.tls import (
     tls_hint,
     tls_problem,
 )
+from bridge.servers.vault.login_end import LoginEnd, read_certificate_end
 
 _UNIX = "unix://"
 
@@ -55,6 +57,8 @@ def connection_error(error: Exception, settings: VaultSettings, *, write: bool) 
     """Return the error for a request that got no answer."""
     hung = any(isinstance(cause, TimeoutError) for cause in cause_chain(error))
     problem, hint = _failure_cause_and_hint(error, settings)
+    if end := _expired_client_certificate(error, settings):
+        problem, hint = end.text(end.at), end.remedy
     if write and isinstance(error, requests.exceptions.ReadTimeout):
         hint = "it may still be carried out; for a slow database, raise `vault.write_timeout`"
     elif isinstance(error, requests.exceptions.ProxyError):
@@ -87,6 +91,22 @@ def _failure_cause_and_hint(error: Exception, settings: VaultSettings) -> tuple[
     if isinstance(root_cause, ConnectionError) and settings.address.startswith("https:"):
         return problem, tls_hint("", "vault")  # under TLS 1.3 a reset may overtake the alert
     return problem, "see `vault.address`"
+
+
+def _expired_client_certificate(error: Exception, settings: VaultSettings) -> LoginEnd | None:
+    """Return the end of the client certificate, if that explains why a connection has failed."""
+    file, _ = settings.auth.client_certificate or (settings.cert_file, "")
+    if not file or not _may_be_refusal_of_client_certificate(error):
+        return None
+    end = read_certificate_end(file)
+    return end if end and end.at <= time.time() else None
+
+
+def _may_be_refusal_of_client_certificate(error: Exception) -> bool:
+    if reason := tls_failure_reason(error):
+        return "alert" in reason or tls_problem(reason) is None
+    # Under TLS 1.3 a reset may overtake the alert.
+    return any(isinstance(c, ConnectionResetError | BrokenPipeError) for c in cause_chain(error))
 
 
 _DIAGNOSES = (

@@ -27,6 +27,11 @@ class JwtLogin(AuthMethod):
         """The JWT's file."""
         return (self.jwt_file,)
 
+    @property
+    def signed_claims_file(self) -> str:
+        """The JWT's file."""
+        return self.jwt_file
+
     def login_body(self, texts: Sequence[str]) -> dict[str, str]:
         """Return the body of the login request: the role, and the JWT from its file."""
         (jwt,) = texts

@@ -71,6 +71,16 @@ class AuthMethod(ABC):
         """The certificate file and key file that the TLS connection must present."""
         return None
 
+    @property
+    def signed_claims_file(self) -> str | None:
+        """The file with a JWT, whose claims state its expiry."""
+        return None
+
+    @property
+    def states_its_expiry(self) -> bool:
+        """Whether the credential's expiry is in its file, so that Vault need not be asked."""
+        return bool(self.client_certificate or self.signed_claims_file)
+
     # --- the login --------------------------------------------------------------------------------
 
     @property

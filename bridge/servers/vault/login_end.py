@@ -1,0 +1,105 @@
+"""Reads the expiry of a certificate or a JWT from its file, and decides when to warn of it.
+
+A certificate that lasts a year gets a warning in its last week. A JWT that lasts ten minutes is in
+its last week all its life, so some program must be replacing it. It gets a warning only once that
+program is late.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+from bridge.errors import PARSE_ERRORS
+from bridge.model.configuration.settings import Auth
+from bridge.model.text.times import timestamp
+from bridge.runtime.text_files import decode, read_bytes
+
+SHORT_LIFETIME = 7 * 86400.0
+"""Seconds; a credential with a shorter lifetime would be about to expire all its life."""
+
+_LATE_SHARE = 1 / 6
+"""The last part of a short lifetime. Most programs replace a credential after 50 to 80 % of it."""
+
+_LATE_SHARE_ONCE_REPLACED = 1 / 20
+"""That part once a replacement was seen. Vault Agent may wait for 95 % of the lifetime."""
+
+_LAST_DATE = 253402300799.0
+"""The end of the year 9999, which stands for no expiry, and beyond which no date can be printed."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class LoginEnd:
+    """The expiry of a credential with which the bridge logs in.
+
+    Attributes:
+        name: What it is, for messages: "JWT", for example.
+        at: Seconds since the epoch.
+        lifetime: Seconds from its issue until ``at``.
+    """
+
+    name: str
+    file: str
+    at: float
+    lifetime: float = SHORT_LIFETIME
+
+    @property
+    def is_short_lived(self) -> bool:
+        """Whether a program presumably replaces the credential."""
+        return self.lifetime < SHORT_LIFETIME
+
+    def is_left_to_program(self, now: float, *, was_replaced: bool = False) -> bool:
+        """Return whether the credential is short-lived, and its replacement is not yet late."""
+        share = _LATE_SHARE_ONCE_REPLACED if was_replaced else _LATE_SHARE
+        return self.is_short_lived and self.at - now > self.lifetime * share
+
+    def text(self, now: float) -> str:
+        """Return "the bridge's JWT expires at ...", or "expired at"."""
+        verb = "expires" if self.at > now else "expired"
+        return f"the bridge's {self.name} {verb} at {timestamp(self.at)}"
+
+    @property
+    def remedy(self) -> str:
+        """The step that keeps the login working."""
+        if self.is_short_lived:
+            return f"see that a program keeps {self.file} fresh"
+        return f"put a fresh one into {self.file}"
+
+
+def read_login_end(auth: Auth) -> LoginEnd | None:
+    """Return the expiry that the login's file states; None if it states none."""
+    if auth.client_certificate:
+        return read_certificate_end(auth.client_certificate[0], "login certificate")
+    return _read_jwt_end(auth.signed_claims_file) if auth.signed_claims_file else None
+
+
+def read_certificate_end(file: str, name: str = "client certificate") -> LoginEnd | None:
+    """Return the first expiry in a PEM file with a certificate and its chain; None if unknown."""
+    from cryptography import x509  # noqa: PLC0415 - slow import
+
+    try:
+        chain = x509.load_pem_x509_certificates(decode(read_bytes(file)).encode())
+        first = min(chain, key=lambda certificate: certificate.not_valid_after_utc)
+    except (OSError, ValueError, x509.InvalidVersion):
+        return None  # the login says what is wrong with the file
+    at = first.not_valid_after_utc.timestamp()
+    lifetime = at - first.not_valid_before_utc.timestamp()
+    if first is not chain[0]:
+        name = f"{name}'s CA"
+    return LoginEnd(name=name, file=file, at=at, lifetime=lifetime)
+
+
+def _read_jwt_end(file: str) -> LoginEnd | None:
+    # Vault checks the signature. A wrong claim can only cause a wrong warning.
+    try:
+        _, payload, _ = decode(read_bytes(file)).strip().split(".")
+        claims = json.loads(base64.urlsafe_b64decode(payload + "=="))
+        at = float(claims["exp"])
+        issued = float(claims.get("iat") or claims.get("nbf") or Path(file).stat().st_mtime)
+    except (OSError, *PARSE_ERRORS):
+        return None
+    if not 0 < at < _LAST_DATE:
+        return None
+    return LoginEnd(name="JWT", file=file, at=at, lifetime=max(at - issued, 0.0))
