@@ -34,6 +34,7 @@ from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
 from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT
+from bridge.servers.vault.token_expiry import TokenLeftLong
 from bridge.sources.checks import check_capabilities, rounded_up_duration
 from bridge.sources.kind import config_keys_of
 from bridge.sources.kinds import kind_of
@@ -227,13 +228,21 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
 def _check_bridge_login_expiry(
     vault: Vault, settings: VaultSettings, now: float
 ) -> Iterator[Finding]:
+    ends = vault.ends_stated_in_files()
+    for end in ends:
+        if end.at - now < CREDENTIAL_WARNING_SECONDS:
+            level = Level.NOTE if end.is_left_to_program(now) else Level.WARNING
+            yield Finding(level, "vault", f"{end.text(now)}: {end.remedy}")
     if not settings.auth.logs_in:
         yield from _check_token_file(vault, settings, now)
+    if settings.auth.secret_id is None:
         return
     try:
         expires_at = vault.credential_expiry()
     except VaultError:
         return  # reported above
+    if any(end.at == expires_at for end in ends):
+        return  # the client certificate expires first
     if expires_at is not None and expires_at - now < CREDENTIAL_WARNING_SECONDS:
         message = (
             f"the bridge's secret id expires at {timestamp(expires_at)}:"
@@ -247,6 +256,9 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
         expiry = vault.token_expiry()
         if expiry is None:
             yield from _note_that_token_may_have_max_ttl(vault.own_token())
+    except TokenLeftLong as error:
+        yield Finding(Level.WARNING, "vault", str(error))
+        return
     except VaultError:
         return  # reported above
     if expiry is None or expiry.at - now >= CREDENTIAL_WARNING_SECONDS:
