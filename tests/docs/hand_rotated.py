@@ -98,9 +98,7 @@ class HandRotated:
         assert self.state() == before
 
         rotate = instead(script_of(PAGE, ROTATE), {"api_key": "db_password"})
-        freed = (
-            "db_password_v2 (version 1 in Vault) and the hand-made db_password_v1 may be revoked"
-        )
+        freed = "v1 (was db_password_v2 in Docker) and the hand-made db_password_v1 may be revoked"
         assert freed in site.sh(f"new=rotated\n{rotate}")
         for service in self.services[:2]:
             assert self.swarm.read(service, "db_password") == ["rotated"]
