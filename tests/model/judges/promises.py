@@ -36,6 +36,7 @@ class Update:
     template: Json
     history: frozenset[str]
     is_rollback: bool
+    began_failing: bool = False
 
 
 class Promises(CrashLoops):
@@ -131,6 +132,7 @@ class Promises(CrashLoops):
                 after["TaskTemplate"],
                 history,
                 self._is_rollback(service_id, had, gets),
+                began_failing=self._fails_in_every_slot(service_id),
             )
 
     def version_ids(self, secret_ids: Iterable[str]) -> frozenset[str]:
@@ -223,7 +225,8 @@ class Promises(CrashLoops):
                 key: update
                 for key, update in self.in_flight.items()
                 if key in services and self._is_in_flight(update, services[key])
-                if not (update.is_rollback and self._is_down(key))
+                # The service may have been between two crashes when its repair was sent.
+                if not ((update.is_rollback or update.began_failing) and self._is_down(key))
             }
 
     def _is_in_flight(self, update: Update, raw: Json) -> bool:

@@ -168,7 +168,7 @@ class Stack(Promises):
         super().an_update_is_sent(service_id, before, after)
 
     def is_limited(self, service_id: str, before: Json) -> bool:
-        """I7: services that a deploy has sent back leave the alias together, for a proven one."""
+        """I7: services that a deploy has sent back leave the alias together, for its switch."""
         for reference in secrets_of(before["TaskTemplate"]):
             if reference["SecretID"] in self.alias_of:
                 if not count_of(before):
@@ -178,6 +178,8 @@ class Stack(Promises):
                 proven = (v for v in own if v.good or self.awaits_only_a_deploy(v.id))
                 if any(version != held for version in proven) or self.has_ended(held):
                     return False
+                if held and held.quarantined and (held.is_quarantined_for_all or not held.good):
+                    return False  # the alias gets the next version before that is proven
         return True
 
     def awaits_only_a_deploy(self, version_id: str) -> bool:
