@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.model.harness.bench import is_being_updated
 from tests.model.judges.promises import ids
 from tests.model.models.kv_model import Model
 from tests.model.models.tidy_models import TidyLeasedDeploys
@@ -40,7 +41,8 @@ class CountsExempt(TidyLeasedDeploys):
         is_limited = super().is_limited(service_id, before)
         had = map(self.look().version_by_id.get, self.version_ids(ids(before)))
         has_failed = any(version and version.has_failed for version in had)
-        self.exempt += bool(has_failed and not is_limited and self.in_flight.keys() - {service_id})
+        others = (raw for raw in self.swarm.services() if raw["ID"] != service_id)
+        self.exempt += has_failed and not is_limited and any(map(is_being_updated, others))
         return is_limited
 
 
@@ -77,5 +79,5 @@ def test_an_alias_with_a_failed_version_is_freed_for_an_unproven_one_at_once():
     model.a_role_changes(name="db", default=20.0, longest=100000.0)
     model.configs_are_cleaned_up(seconds=5, pauses_one=True)
     model.ill_during_a_rotation(name="b", seconds=25)
-    assert model.exempt
     model.teardown()
+    assert model.exempt

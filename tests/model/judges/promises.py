@@ -37,6 +37,7 @@ class Update:
     history: frozenset[str]
     is_rollback: bool
     began_failing: bool = False
+    brings: frozenset[str] = frozenset()
 
 
 class Promises(CrashLoops):
@@ -50,6 +51,7 @@ class Promises(CrashLoops):
         super().__init__()
         self.in_flight: dict[str, Update] = {}
         self._down_at_tick: set[str] = set()
+        self._finished_versions: set[str] = set()
         self.swarm.seen_update = self.verdicts.kept(self._judge_update)
         self.swarm.seen_removal = self.verdicts.kept(self.a_version_is_removed)
 
@@ -133,6 +135,7 @@ class Promises(CrashLoops):
                 history,
                 self._is_rollback(service_id, had, gets),
                 began_failing=self._fails_in_every_slot(service_id),
+                brings=gets - had,
             )
 
     def version_ids(self, secret_ids: Iterable[str]) -> frozenset[str]:
@@ -159,7 +162,25 @@ class Promises(CrashLoops):
             others = self.in_flight.keys() - {service_id}
             if is_rollback or self._is_repair(service_id, before, after):
                 others = {other for other in others if self.in_flight[other].is_rollback}
+            elif self.desired.rollout.starts_with_one:
+                self._a_version_starts_with_one(after - before, others)
             assert len(others) < self.desired.rollout.max_in_flight, (service_id, others)
+
+    def _a_version_starts_with_one(self, version_ids: Iterable[str], others: set[str]) -> None:
+        """I7. No second service gets a version before some service has finished its update."""
+        for version_id in version_ids:
+            version = self.look().version_by_id[version_id]
+            if version.good or version_id in self._finished_versions:
+                continue
+            ahead = [other for other in others if version_id in self.in_flight[other].brings]
+            assert not ahead, f"{version.docker_name} is still on its way to {ahead}"
+
+    def _note_finished_versions(self) -> None:
+        """Note the versions of each service whose tasks have all outlasted its Monitor on them."""
+        for raw in self.swarm.services():
+            is_job = any(mode.endswith("Job") for mode in raw["Spec"]["Mode"])
+            if not is_job and replicas_of(raw) and self._has_outlasted_monitor(raw):
+                self._finished_versions |= self.version_ids(ids(raw["Spec"]))
 
     def _is_down(self, service_id: str) -> bool:
         return not self.running(service_id) and self._has_failed_tasks(service_id)
@@ -219,6 +240,8 @@ class Promises(CrashLoops):
         return after - before <= previous and bool((before - after) & fails_on)
 
     def _follow_updates(self) -> None:
+        if self.desired.rollout.starts_with_one:
+            self._note_finished_versions()
         if self.in_flight:
             services = {raw["ID"]: raw for raw in self.swarm.services()}
             self.in_flight = {
@@ -244,9 +267,12 @@ class Promises(CrashLoops):
             )
         ):
             return False
-        monitor = spec["UpdateConfig"]["Monitor"] / 1e9
-        ages = [now - parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
-        return sum(age >= monitor for age in ages) < replicas_of(raw)
+        return not self._has_outlasted_monitor(raw)
+
+    def _has_outlasted_monitor(self, raw: Json) -> bool:
+        monitor = raw["Spec"]["UpdateConfig"]["Monitor"] / 1e9
+        ages = [self.clock() - parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
+        return sum(age >= monitor for age in ages) >= replicas_of(raw)
 
     def up_to_date(self, raw: Json) -> list[Json]:
         """Return the tasks of a service that run with the secrets of its spec."""
