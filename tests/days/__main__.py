@@ -19,9 +19,9 @@ from tests.days.outcomes import differences, outcome_of, summary
 from tests.days.rows import Row, covering_all_pairs, drawn
 
 
-def judged(row, *, guesses_workers=False):
+def judged(row, **settings):
     try:
-        record = play(row, guesses_workers=guesses_workers)
+        record = play(row, **settings)
         return str(row), outcome_of(record), unaccepted(record), record.timeline
     except Exception:  # noqa: BLE001 - it fails this row, and the others are still played
         outcome = {"faults": row.faults, "result": "failed"}
@@ -41,10 +41,10 @@ def saved_run(path):
         raise argparse.ArgumentTypeError(f"{path} is no saved run: {error}") from None
 
 
-def play_all(rows, *, shows_timelines, guesses_workers=False):
+def play_all(rows, *, shows_timelines, **settings):
     """Return the outcomes by the rows' names. A failed row always prints its timeline."""
     outcomes = {}
-    judge = partial(judged, guesses_workers=guesses_workers)
+    judge = partial(judged, **settings)
     with Pool() as pool:
         for name, outcome, breaches, timeline in pool.imap(judge, rows):
             outcomes[name] = outcome
@@ -61,6 +61,10 @@ def main(arguments=None):
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=1000)
     parser.add_argument("--guess", action="store_true", help="set rollout.guess_workers to true")
+    parser.add_argument(
+        "--one-at-a-time", action="store_true", help="max_in_flight: 1, without start_with_one"
+    )
+    parser.add_argument("--crowds", action="store_true", help="draw rows with seven services")
     parser.add_argument("--save", type=Path, metavar="FILE", help="write each row's outcome")
     parser.add_argument("--compare", type=saved_run, nargs=2, metavar=("BEFORE", "AFTER"))
     options = parser.parse_args(arguments)
@@ -74,9 +78,14 @@ def main(arguments=None):
             options.save.touch()  # a wrong path must not show only after the run
     except (ValueError, OSError) as error:
         parser.error(str(error))
-    rows = named or list(islice(drawn(options.seed), options.count))
+    rows = named or list(islice(drawn(options.seed, crowds=options.crowds), options.count))
     shows_timelines = len(rows) == len(options.rows)
-    outcomes = play_all(rows, shows_timelines=shows_timelines, guesses_workers=options.guess)
+    outcomes = play_all(
+        rows,
+        shows_timelines=shows_timelines,
+        guesses_workers=options.guess,
+        one_at_a_time=options.one_at_a_time,
+    )
     if options.save:
         options.save.write_text(json.dumps(outcomes) + "\n")
     failed = [name for name, outcome in outcomes.items() if outcome["result"] == "failed"]

@@ -35,10 +35,14 @@ AFTERMATH = 130
 """Seconds for which a day goes on after the rotation and the events: one more deploy."""
 
 
-def play(row, *, checks_reuse=False, has_races=True, guesses_workers=False):
-    """Return the record of a row's day. Its name seeds Swarm's races."""
+def play(row, *, checks_reuse=False, has_races=True, **settings):
+    """Return the record of a row's day. Its name seeds Swarm's races.
+
+    Args:
+        settings: The arguments of ``Sidecar`` that change the configuration.
+    """
     seed = str(row) if has_races else None
-    day = Day(row, Sidecar(row, checks_reuse=checks_reuse, guesses_workers=guesses_workers), seed)
+    day = Day(row, Sidecar(row, checks_reuse=checks_reuse, **settings), seed)
     record = day.record
     day.run_until(record.deadline)
     # The promise is broken by now, and the rest of the day shows at which price.
@@ -49,16 +53,14 @@ def play(row, *, checks_reuse=False, has_races=True, guesses_workers=False):
             day.follow_advice()
             day.run_until(day.at + OVERTIME)
     if row.secret == "leak" and row.neighbour in ("broken", "slow") and record.replaced_at:
-        record.replaced_alone_at = _replaced_alone_at(
-            row, seed, record.replaced_at, guesses_workers
-        )
+        record.replaced_alone_at = _replaced_alone_at(row, seed, record.replaced_at, settings)
     return record
 
 
-def _replaced_alone_at(row, seed, until, guesses_workers):
+def _replaced_alone_at(row, seed, until, settings):
     """Play a day again without the neighbour, to tell its delay from that of the event."""
     alone = replace(row, neighbour="alone")
-    day = Day(alone, Sidecar(alone, checks_reuse=False, guesses_workers=guesses_workers), seed)
+    day = Day(alone, Sidecar(alone, checks_reuse=False, **settings), seed)
     while day.record.replaced_at is None and day.at < until:
         day.pass_second()
     return day.record.replaced_at
@@ -122,7 +124,8 @@ class Day:
             return True
         if self._leases.database_away or service in self.locked_out:
             return False
-        if any(map(self.row.is_wrong, values)):
+        is_tolerant = (self.row.neighbour, service) == ("tolerant", "api")
+        if any(map(self.row.is_wrong, values)) and not is_tolerant:
             return False
         return self.revoked.isdisjoint(values)
 

@@ -138,7 +138,7 @@ def _has_a_task(second, row):
 def isolation(record):
     """Find an update that takes a service down in the way that it has taken down a neighbour."""
     row = record.row
-    if row.neighbour != "shared" or row.secret == "leak" or row.connections != "pool":
+    if row.neighbour not in ("shared", "many") or row.secret == "leak" or row.connections != "pool":
         return
     if row.is_leased and row.value == "revoked":
         return  # a credential that has ended cannot wait

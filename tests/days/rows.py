@@ -46,7 +46,12 @@ DIMENSIONS = {
 }
 """Each value has a word of its own. A row's name leaves out the first of each dimension."""
 
+CROWDS = ("many", "tolerant")
+"""Neighbours that are drawn only on request, since a row costs thrice as much: seven services share
+the secret, and go as 1, 5 and 1. With ``tolerant``, only the first works on the wrong value."""
+
 _DIMENSION_OF = {value: name for name, values in DIMENSIONS.items() for value in values}
+_DIMENSION_OF |= dict.fromkeys(CROWDS, "neighbour")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,6 +84,8 @@ class Row:
     @property
     def can_exist(self):
         if self.check == "no-check" and self.without_login != "crashes":
+            return False
+        if self.neighbour == "tolerant" and self.value != "wrong":
             return False
         return (self.tasks, self.event) != ("global", "scaling")
 
@@ -133,11 +140,12 @@ class Row:
         return self.proof + (START_PERIOD if self.check == "slow-start" else self.time_to_start)
 
 
-def drawn(seed):
+def drawn(seed, *, crowds=False):
     """Yield random rows, without an end."""
     chance = random.Random(seed)
+    dimensions = DIMENSIONS | {"neighbour": CROWDS} if crowds else DIMENSIONS
     while True:
-        row = Row(**{name: chance.choice(values) for name, values in DIMENSIONS.items()})
+        row = Row(**{name: chance.choice(values) for name, values in dimensions.items()})
         if row.can_exist:
             yield row
 

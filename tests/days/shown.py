@@ -48,11 +48,12 @@ class Sidecar(Bench):
     Args:
         checks_reuse: Whether each reused result is also computed anew.
         guesses_workers: The value of ``rollout.guess_workers``.
+        one_at_a_time: Whether ``max_in_flight`` and ``start_with_one`` keep their defaults.
     """
 
     settings = at_rest(SETTINGS)
 
-    def __init__(self, row, *, checks_reuse, guesses_workers=False):
+    def __init__(self, row, *, checks_reuse, guesses_workers=False, one_at_a_time=False):
         super().__init__()
         self.away_until = 0.0
         self._checks_reuse = checks_reuse
@@ -66,7 +67,11 @@ class Sidecar(Bench):
             instance="default",
             secrets=tuple(_entry(row, name, services) for name, services in users.items()),
             rollout=Rollout(
-                skips_unchanged=True, scales_finished_jobs=True, guesses_workers=guesses_workers
+                skips_unchanged=True,
+                scales_finished_jobs=True,
+                guesses_workers=guesses_workers,
+                starts_with_one=not one_at_a_time,
+                max_in_flight=1 if one_at_a_time else 5,
             ),
         )
 

@@ -7,7 +7,16 @@ from functools import partial
 
 from bridge.errors import SwarmRefused
 from bridge.model.content.payload import Concealed
-from tests.days.rows import CHECKS, CONNECTIONS, RESTARTS, SLOW_START, START_PERIOD, UPDATES, Row
+from tests.days.rows import (
+    CHECKS,
+    CONNECTIONS,
+    CROWDS,
+    RESTARTS,
+    SLOW_START,
+    START_PERIOD,
+    UPDATES,
+    Row,
+)
 from tests.support.fakes.application import Application, WithoutLogin
 from tests.support.fakes.cluster import BROKEN_IMAGE, LARGE_IMAGE
 from tests.support.fakes.store import count_of, forced, references, secrets_of, with_count
@@ -23,6 +32,8 @@ SLOW_NEIGHBOUR, SLOW_TASKS = Row.named("slow-start,pool"), 5
 
 
 def secrets_by_service(row):
+    if row.neighbour in CROWDS:
+        return {name: ["db"] for name in ("api", *(f"web{number}" for number in range(1, 7)))}
     return {
         "alone": {"api": ["db"]},
         "shared": {"api": ["db"], "web": ["db"], "jobs": ["db"]},
