@@ -19,6 +19,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from bridge.decide.context import Context
+from bridge.decide.cycle import decide
 from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.model.cycle.actions import (
     Action,
@@ -64,6 +66,27 @@ def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) ->
     if not hidden:
         return world
     return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **hidden}))
+
+
+def reviewed_plan(plan: Plan, context: Context, reviewed: PlanFile, begun: Collection[str]) -> Plan:
+    """Return the allowed changes of a plan, in which no service waits for an update that is held.
+
+    Say that a deploy changes `api` after the review, so its update is held. If that was the first
+    update, or had the last place, the plan is decided again, and another service goes instead.
+    """
+    desired = context.desired
+    while True:
+        held = {
+            action.service_id
+            for chain in plan.chains
+            for action in chain
+            if isinstance(action, RollService)
+            and not _may_update_service(action, context.swarm, reviewed, begun)
+        }
+        if held <= desired.unreviewed:
+            return only_reviewed_changes(plan, context.swarm, reviewed, begun)
+        desired = replace(desired, unreviewed=desired.unreviewed | held)
+        plan = decide(desired, context.world, context.memory, context.now)
 
 
 def only_reviewed_changes(

@@ -45,9 +45,10 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
-    first_services = None
-    if ready and context.rollout.starts_with_one:
-        first_services = FirstServices(rollouts, in_flight, _unanswered_service_ids(context))
+    starts_with_one = context.rollout.starts_with_one
+    first_services = FirstServices(
+        rollouts if ready and starts_with_one else (), in_flight, _unanswered_service_ids(context)
+    )
 
     chains: list[Chain] = []
     for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
@@ -57,7 +58,7 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             why = _why_waiting_for_max_in_flight(
                 rollout, repairs if _is_next_update_a_repair(rollout) else in_flight, limit
             )
-            if not why and first_services and _is_next_update_routine(rollout):
+            if not why and starts_with_one and _is_next_update_routine(rollout):
                 why = first_services.why_waiting(rollout) or ""
             if why and rollout.service.id not in in_flight:
                 rollout.queue_position = _update_priority(rollout, first)
@@ -67,11 +68,12 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             )
         elif chain := _actions_to_update_service(rollout):
             chains.append(chain)
+            if rollout.service.id in context.desired.unreviewed:
+                continue  # the update will be dropped, and must not keep a place for ever (I8)
             in_flight.add(rollout.service.id)
             if _is_next_update_a_repair(rollout):
                 repairs.add(rollout.service.id)
-            if first_services:
-                first_services.add_update(rollout)
+            first_services.add_update(rollout)
     return tuple(chains)
 
 

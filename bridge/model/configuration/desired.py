@@ -575,6 +575,8 @@ class Desired:
         trees: The KV folders whose paths become secrets.
         verify: The probes that verify services on a new version. The first match for a service
             applies.
+        unreviewed: Ids of the services whose update `sync --plan` will drop. No other service
+            waits for such an update.
     """
 
     instance: str
@@ -586,6 +588,7 @@ class Desired:
     discovery: tuple[Grant, ...] = ()
     trees: tuple[Tree, ...] = ()
     verify: tuple[Probe, ...] = ()
+    unreviewed: frozenset[str] = field(default=frozenset(), repr=False)
 
     @property
     def sources(self) -> tuple[Source, ...]:

@@ -6,9 +6,14 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.decide.preview.only_planned import only_reviewed_changes, without_unreviewed_versions
+from bridge.decide.preview.only_planned import (
+    only_reviewed_changes,
+    reviewed_plan,
+    without_unreviewed_versions,
+)
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import (
     Annotate,
@@ -219,3 +224,14 @@ def test_failed_planned_rollout_is_rolled_back_and_another_service_is_left_alone
     assert {roll.service_name for roll in actions_of(plan, RollService)} == {"api", "other"}
     kept = only_reviewed_changes(plan, world.swarm, FILE, {"id-api"})
     assert [roll.service_name for roll in actions_of(kept, RollService)] == ["api"]
+
+
+@pytest.mark.parametrize("rollout", [Rollout(), Rollout(starts_with_one=True, max_in_flight=5)])
+def test_no_service_waits_for_an_update_that_is_not_in_the_plan(rollout: Rollout) -> None:
+    deployed = (replace(SERVICES[0], index=11), SERVICES[1])
+    world = replace(MIRRORED, swarm=replace(MIRRORED.swarm, services=deployed))
+    desired = replace(DESIRED, rollout=rollout)
+    context = Context(desired, world, Memory(), NOW)
+    kept = reviewed_plan(plan_of(desired, world), context, FILE, ())
+    assert [roll.service_name for roll in actions_of(kept, RollService)] == ["worker"]
+    assert [(hold.service, hold.reason) for hold in kept.holds] == [("api", Reason.NOT_IN_PLAN)]
