@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
+from bridge.decide.context import Context
 from bridge.decide.credentials.outage import ids_retired_by
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
@@ -445,9 +446,8 @@ class Reconciler:
         reviewed_world = only_planned.without_unreviewed_versions(world, plan, reviewed)
         if reviewed_world is not world:
             plan = decide(self._desired, reviewed_world, self._memory, self._clock())
-        plan = only_planned.only_reviewed_changes(
-            plan, world.swarm, reviewed, self._started_services
-        )
+        context = Context(self._desired, reviewed_world, self._memory, self._clock())
+        plan = only_planned.reviewed_plan(plan, context, reviewed, self._started_services)
         return replace(cycle, plan=plan)
 
     def _update_memory(self, cycle: PlannedCycle, outcomes: tuple[Outcome, ...]) -> None:
