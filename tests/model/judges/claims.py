@@ -233,7 +233,12 @@ class Claims(Machine):
         for file in self.ledger.present_files():
             # A file that a previous spec keeps may outlast its version, and is then in no list.
             is_shown = file.write.path == path and file.write.number in condition.versions
-            if is_shown and file.value not in current.values:
+            # A version that has worked nowhere may have the present password, and is not listed.
+            has_worked = is_shown and any(
+                version.counts_as_working and version.identity.version == file.write.number
+                for version in self.look().versions_of("default", path)
+            )
+            if has_worked and file.value not in current.values:
                 # A recreated path has a number twice; then the list leaves it out.
                 is_listed = file.write.number in (*condition.unused, current.number)
                 assert is_listed, f"`wait` is done, and {file.name} is not listed as unused"
