@@ -33,6 +33,7 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import working_identities
 from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
@@ -174,6 +175,9 @@ def _unused_versions(
     A version needs the label ``unused``, and this cycle's read of the swarm must confirm that
     nothing needs its value. The label alone is not enough, because removing an outdated label takes
     a cycle.
+
+    A version that has worked nowhere is left out, as it is by ``wait``. It may hold the password in
+    use, with a typo in another field.
     """
     reasons = (top_ranked(service.findings).reason for service in findings.services)
     if findings.has_failure or Reason.SERVICE_UNHEALTHY in reasons:
@@ -185,7 +189,13 @@ def _unused_versions(
     needed_ids = version_ids_with_needed_value(
         newest, older, context.swarm, context.now, has_hand_made=hand_made
     )
-    return [v for v in reversed(older) if v.unused and v.id not in needed_ids]
+    if findings.services:
+        worked = working_identities(target.all_versions)
+    else:
+        worked = context.swarm.working_identities  # it follows the other secrets of its path
+    return [
+        v for v in reversed(older) if v.unused and v.id not in needed_ids and v.identity in worked
+    ]
 
 
 def _unused_version_numbers(

@@ -734,6 +734,11 @@ class SwarmView:
         return frozenset(v.identity for v in labelled if v.id in self.services_by_secret)
 
     @cached_property
+    def working_identities(self) -> frozenset[Identity]:
+        """The Vault versions on which a service of any secret is known to have worked."""
+        return working_identities(self.versions)
+
+    @cached_property
     def identities_declared_unused(self) -> frozenset[Identity]:
         """The Vault versions for which at least one Docker secret has the label ``unused``."""
         return frozenset(version.identity for version in self.versions if version.unused)
@@ -855,6 +860,14 @@ def group_by_key(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
     for key, value in pairs:
         groups[key].append(value)
     return {key: tuple(values) for key, values in groups.items()}
+
+
+def working_identities(versions: Collection[SecretVersion]) -> frozenset[Identity]:
+    """Return the Vault versions among ``versions`` on which a service is known to have worked."""
+    # The label `replaces` outlasts the records of a service that was removed.
+    replaced_ids = {entry.id for version in versions for entry in version.replaces}
+    worked = (v for v in versions if v.counts_as_working_anywhere or v.id in replaced_ids)
+    return frozenset(version.identity for version in worked)
 
 
 def hand_made_secrets_in_use(
