@@ -12,16 +12,18 @@ import click
 
 from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import say
-from bridge.cli.shared import Duration, Options, command, console, print_json
+from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
 from bridge.errors import BridgeError, Exit, NotGranted, VaultRefused
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.model.configuration.desired import Desired, DesiredSecret
+    from bridge.model.configuration.desired import DesiredSecret
     from bridge.model.stored.docker_secret import DockerSecret
+    from bridge.model.stored.requests import OperatorRequest
     from bridge.model.swarm.view import SwarmView
     from bridge.operate.adopt import HandMadeComparison
     from bridge.servers.swarm import Swarm
+    from bridge.servers.vault import Vault
 
 
 @command
@@ -81,8 +83,9 @@ def adopt(
     name of an `alias`, which the first switch replaces.
 
     That restarts no service, unless the secret has several files or a lease. Such a secret only
-    takes over the names of its aliases, and their services are restarted with Vault's value. The
-    command names those services, also with `--dry-run`.
+    takes over the names of its aliases, and their services are restarted with Vault's value. So is
+    a listed service that lacks its file. The command names every service that this configuration
+    restarts, also with `--dry-run`.
 
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
@@ -101,6 +104,7 @@ def adopt(
     from bridge.operate.requests import Operator
     from bridge.runtime.processes import this_account
     from bridge.servers.swarm import Swarm
+    from bridge.servers.vault import Vault
 
     _refuse_conflicting_options(click.get_current_context().params)
     if copy:
@@ -111,27 +115,54 @@ def adopt(
     if locate:
         print_locations(configuration, names, as_json=options.as_json)
         return
-    with closing(Swarm(configuration.settings.docker)) as swarm:
+    with (
+        closing(Swarm(configuration.settings.docker)) as swarm,
+        closing(Vault.for_command(configuration.settings.vault)) as vault,
+    ):
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
         adoptable, refused = _find_adoptable(
-            configuration, names, swarm, view, patterns=patterns, config=options.config
+            configuration, names, (vault, swarm), view, patterns=patterns, config=options.config
         )
+        operator = Operator(swarm, configuration.desired, by=this_account())
+        found = {name: [each.adopted for each in compared] for name, compared in adoptable.items()}
+        restarts: tuple[str, ...] = ()
         if not options.as_json:
             _print_comparisons(adoptable)
+            if adoptable:
+                requests = operator.adoption_requests(found, reason)
+                restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
         is_requested = bool(adoptable) and not dry_run
         if is_requested:
-            operator = Operator(swarm, configuration.desired, by=this_account())
-            summary = operator.adopt(
-                {n: [e.adopted for e in comparisons] for n, comparisons in adoptable.items()},
-                reason,
-                restarts=_services_restarted_by_adoption(configuration.desired, adoptable, view),
-            )
             print_progress = _print_nothing if options.as_json else say
-            print_progress(summary)
+            print_progress(operator.adopt(found, reason, restarts=restarts))
             for name in adoptable if wait else ():
                 wait_for_request(swarm, configuration.desired, name, timeout, tell=print_progress)
     _print_result(options, adoptable, refused, asks=is_requested)
     sys.exit(Exit.HELD if refused else Exit.DONE)
+
+
+def _forecast_restarts(
+    configuration: Configuration,
+    vault: Vault,
+    requests: Mapping[str, OperatorRequest],
+    *,
+    dry_run: bool,
+) -> tuple[str, ...]:
+    """Return the services that restart after an adoption, and warn if there may be more."""
+    from bridge.operate.adoption_forecast import forecast_adoption
+
+    with open_loop(configuration, vault) as loop:
+        world, _ = loop.plan()
+    forecast = forecast_adoption(configuration.desired, world, requests, time.time())
+    if dry_run:
+        say(f"This configuration restarts {', '.join(forecast.restarts) or 'no service'}.")
+    if forecast.holds:
+        say(
+            f"Warning: some changes are held ({', '.join(forecast.holds)}), and may restart further"
+            " services later. `vault-bridge plan` shows them.",
+            err=True,
+        )
+    return forecast.restarts
 
 
 def _refuse_conflicting_options(given: Mapping[str, Any]) -> None:
@@ -189,7 +220,7 @@ def _no_value_in_use_matches_vault(comparisons: tuple[HandMadeComparison, ...]) 
 def _find_adoptable(
     configuration: Configuration,
     names: tuple[str, ...],
-    swarm: Swarm,
+    servers: tuple[Vault, Swarm],
     view: SwarmView,
     *,
     patterns: tuple[str, ...],
@@ -201,48 +232,46 @@ def _find_adoptable(
     from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
     from bridge.operate.adopt import CannotAdopt, adoptable_secrets, compare_with_vault
-    from bridge.servers.vault import Vault
 
+    vault, swarm = servers
     desired, now = configuration.desired, time.time()
     adoptable: dict[str, tuple[HandMadeComparison, ...]] = {}
     refused: dict[str, str] = {}
     is_guarded = GUARD_VERSION_KEY in swarm.version() or stack_has_guard()
-    with closing(Vault.for_command(configuration.settings.vault)) as vault:
-        secrets = adoptable_secrets(desired, names, vault, view, now)
-        owners = secret_names_by_hand_made_name(secrets.values())
-        for name in names or secrets:
-            if name not in secrets:
-                refused[name] = "it is not in the configuration: add it there first"
-                continue
-            if is_guarded and (
-                refusal := why_guard_would_refuse_adoption(
-                    secrets[name], desired, view, config=config, patterns=patterns, owners=owners
-                )
-            ):
-                refused[name] = refusal
-                continue
-            servers = vault, swarm
-            try:
-                comparisons = compare_with_vault(
-                    secrets[name],
-                    desired.instance,
-                    servers,
-                    view,
-                    now,
-                    patterns=patterns,
-                    owners=owners,
-                )
-            except (CannotAdopt, VaultRefused, NotGranted) as error:
-                # other secrets can still be adopted
-                refused[name] = _error_text_with_copy_hint(error)
-                continue
-            if comparisons:
-                adoptable[name] = comparisons
-            elif names:
-                refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
-            elif why := _describe_unadoptable_in_use(secrets[name], view):
-                in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
-                say(f"Not adopted: {in_use}. {why}.", err=True)
+    secrets = adoptable_secrets(desired, names, vault, view, now)
+    owners = secret_names_by_hand_made_name(secrets.values())
+    for name in names or secrets:
+        if name not in secrets:
+            refused[name] = "it is not in the configuration: add it there first"
+            continue
+        if is_guarded and (
+            refusal := why_guard_would_refuse_adoption(
+                secrets[name], desired, view, config=config, patterns=patterns, owners=owners
+            )
+        ):
+            refused[name] = refusal
+            continue
+        try:
+            comparisons = compare_with_vault(
+                secrets[name],
+                desired.instance,
+                servers,
+                view,
+                now,
+                patterns=patterns,
+                owners=owners,
+            )
+        except (CannotAdopt, VaultRefused, NotGranted) as error:
+            # other secrets can still be adopted
+            refused[name] = _error_text_with_copy_hint(error)
+            continue
+        if comparisons:
+            adoptable[name] = comparisons
+        elif names:
+            refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
+        elif why := _describe_unadoptable_in_use(secrets[name], view):
+            in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
+            say(f"Not adopted: {in_use}. {why}.", err=True)
     return adoptable, refused
 
 
@@ -307,19 +336,6 @@ def _describe_unadoptable_in_use(secret: DesiredSecret, view: SwarmView) -> str 
             )
         sentences.append(f"Nothing changes in {', '.join(sorted(unlisted))} until {until}")
     return ". ".join(sentences)
-
-
-def _services_restarted_by_adoption(
-    desired: Desired, adoptable: Mapping[str, tuple[HandMadeComparison, ...]], view: SwarmView
-) -> set[str]:
-    """Return the services in which Vault's value replaces a Docker secret that is no version."""
-    names: set[str] = set()
-    for comparisons in adoptable.values():
-        names.update(name for each in comparisons if each.only_alias for name in each.services)
-    for secret in desired.secrets:
-        listed, _ = _services_using_unadoptable_secrets(secret, view)
-        names |= listed
-    return names
 
 
 def _service_restart_message(services: Iterable[str]) -> str:

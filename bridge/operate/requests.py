@@ -219,19 +219,9 @@ class Operator:
         The running bridge need not know these names yet.
 
         Args:
-            restarts: The services whose hand-made secret cannot become a version, and is replaced.
+            restarts: The services that a bridge with this configuration will restart.
         """
-        now = timestamp(self._clock())
-        requests = {
-            name: OperatorRequest(
-                do=RequestCommand.ADOPT,
-                at=now,
-                why=_validated_reason_text(why, self._spelling),
-                by=self._by,
-                adopts=tuple(adopts),
-            )
-            for name, adopts in found.items()
-        }
+        requests = self.adoption_requests(found, why)
         put = {f"{REQUEST_PREFIX}{name}": request.write() for name, request in requests.items()}
         warnings = self._write_labels_and_pause_all_if_state_lost(self._read_swarm(), put)
         effect = "No service is restarted, so keep the present values valid."
@@ -242,6 +232,15 @@ class Operator:
             f" this configuration. {effect}"
         )
         return self._format_reply(message, *warnings)
+
+    def adoption_requests(
+        self, found: Mapping[str, Iterable[AdoptionMatch]], why: str
+    ) -> dict[str, OperatorRequest]:
+        """Return the requests that ``adopt`` would write, by the name of the secret."""
+        return {
+            name: self._build_request(RequestCommand.ADOPT, why, adopts=tuple(adopts))
+            for name, adopts in found.items()
+        }
 
     def rollback(self, name: str, to: int | str | None, why: str) -> str:
         """Roll services back to a version, and keep them there.
@@ -591,7 +590,9 @@ class Operator:
             raise RequestRefused(
                 f"services ask for {name} or refer to it: take it out of them first"
             )
-        versions = self._versions_of_secret(view, name)
+        versions = view.versions_of(self._desired.instance, name)
+        if not versions:
+            return self._nothing_to_forget_message(name, view)
         message = "\n".join(_effects_of_forget(name, versions, self._desired, view))
         holder = self._leader_lease_holder()
         if holder and holder.leads(self._clock()) and not holder.has_configuration(self._desired):
@@ -600,6 +601,21 @@ class Operator:
                 " still in it: let it read the new one (SIGHUP), and repeat this."
             )
         return self._submit_request(name, request, versions, view, message)
+
+    def _nothing_to_forget_message(self, name: str, view: SwarmView) -> str:
+        """Say that a secret has no versions. Raises ``NoSuchSecret`` if the name seems mistyped.
+
+        It is no error otherwise. An adopted alias may be a secret's only version, and users remove
+        the alias before they run ``forget``.
+        """
+        stored = {v.secret for v in view.versions if v.instance == self._desired.instance}
+        others = sorted(stored - {secret.name for secret in self._desired_secrets(view)})
+        if similar := closest_name(re.sub(r"_v\d+$", "", name), others):
+            raise NoSuchSecret(f"there is no secret {name}", hint=f"did you mean {similar}?")
+        message = f"The bridge has no version of {name}, so there is nothing to forget."
+        if others:
+            message += f" It still has versions of {', '.join(others)}."
+        return message
 
     # --- the servers -----------------------------------------------------------------------------
 
@@ -767,12 +783,22 @@ def _effects_of_forget(
     name: str, versions: Sequence[SecretVersion], desired: Desired, view: SwarmView
 ) -> Iterator[str]:
     """Yield sentences on what `forget` will do, and on what it leaves to the operator."""
-    yield f"The versions of {name} will be removed once nothing refers to them."
+    kept = sorted(version.docker_name for version in versions if version.identity.is_hand_made)
+    if kept:
+        yield (
+            f"The bridge never removes a value that Vault lacks, so it leaves {', '.join(kept)} in"
+            " the swarm, where `status` no longer shows it. Once no service or stack file needs"
+            f" that, run `{encode.shell('docker', 'secret', 'rm', *kept)}`."
+        )
+    if len(kept) < len(versions):
+        which = "other versions" if kept else "versions"
+        yield f"The {which} of {name} will be removed once nothing refers to them."
     source = versions[0].identity.source
     tree = tree_that_provides_secret(name, source, desired.trees)
     if tree and tree.mirror_all:
         yield f"Its tree has `mirror: always`, so this lapses if Vault still lists {source}."
-    if aliases := sorted(alias.name for alias in view.aliases_of(desired.instance, name)):
+    alias_names = {alias.name for alias in view.aliases_of(desired.instance, name)}
+    if aliases := sorted(alias_names.difference(kept)):
         remove = encode.shell("docker", "secret", "rm", *aliases)
         yield f"Its alias keeps one of them. Once no stack file names it, run `{remove}`."
     for version in versions:

@@ -207,7 +207,7 @@ def test_forget_removes_an_unconfigured_secret(lab: Lab) -> None:
     lab.cli("sync", code=None)
     assert lab.versions("db") == set()
     assert lab.versions("other") == {1}
-    assert "there is no secret" in _error(lab, 2, "forget", lab.name("db"))
+    assert "nothing to forget" in lab.cli("forget", lab.name("db"))
 
 
 def _error(lab: Lab, code: int, *arguments: str) -> str:
