@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.rollout import Phase
+from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
 
@@ -41,7 +41,7 @@ def plan_as_shown_by_status(
     conditions, holds = [], list(plan.holds)
     for planned in plan.conditions:
         name = planned.name
-        shown = planned if leader else _secret_as_shown_without_bridge(planned)
+        shown = planned if leader else _secret_as_shown_without_bridge(planned, plan.rollouts)
         request = requests.get(name)
         if request and not request.refused:
             shown = _with_pending_request(shown, request, leader, obstacles.get(name, ""))
@@ -52,12 +52,17 @@ def plan_as_shown_by_status(
     return replace(plan, conditions=tuple(conditions), holds=tuple(holds))
 
 
-def _secret_as_shown_without_bridge(condition: Condition) -> Condition:
+def _secret_as_shown_without_bridge(
+    condition: Condition, rollouts: Mapping[str, RolloutStatus]
+) -> Condition:
     """Show a secret's rollouts as held if they cannot finish without a bridge.
 
     Call this only when no bridge runs.
     """
-    services = tuple(map(_service_as_shown_without_bridge, condition.services))
+    services = tuple(
+        _service_as_shown_without_bridge(service, rollouts.get(service.name))
+        for service in condition.services
+    )
     condition = replace(condition, services=services)
     if condition.state != State.ROLLING:
         return condition  # a failure, or another hold, ranks higher
@@ -71,11 +76,16 @@ def _secret_as_shown_without_bridge(condition: Condition) -> Condition:
     )
 
 
-def _service_as_shown_without_bridge(service: ServiceCondition) -> ServiceCondition:
+def _service_as_shown_without_bridge(
+    service: ServiceCondition, rollout: RolloutStatus | None
+) -> ServiceCondition:
     if service.state != State.ROLLING or service.reason in _NEEDS_NO_BRIDGE:
         return service
     if service.reason == Reason.ROLLING and service.phase == Phase.BUSY:
         return service  # somebody else's update, which Swarm finishes
+    is_watched = service.reason in (Reason.BAKING, Reason.VERIFYING)
+    if is_watched and rollout and all(change.began_without_tasks for change in rollout.changes):
+        return service  # a deploy or a scale-up started its tasks, and it waits for no update
     # Swarm finishes the bridge's update too, but only a bridge confirms it or rolls it back.
     return replace(service, state=State.HELD, reason=Reason.NO_BRIDGE, message=_NO_BRIDGE_MESSAGE)
 

@@ -18,12 +18,14 @@ from bridge.report.status.exits import exit_code
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.pending import plan_as_shown_by_status
 from tests.support.builders import (
+    NOW,
     PATH_CREATED,
     desired_of,
     document,
     plan_of,
     secret_of,
     service_of,
+    task_of,
     world_of,
 )
 from tests.unit.decide.rollout.verdict_scenes import rolled
@@ -188,3 +190,13 @@ def test_a_failure_keeps_its_reason_while_a_request_is_pending():
     text = " ".join(message_and_step_lines(condition))
     assert "retry is asked for" in text
     assert "To do" not in text
+
+
+@pytest.mark.parametrize("labels", [{}, rolled("api", untried=True)], ids=["deploy", "scale-up"])
+def test_the_first_tasks_of_a_deploy_or_a_scale_up_need_no_bridge(labels: dict[str, str]) -> None:
+    service = service_of("api", "db_v1")
+    tasks = [task_of(service, "db_v1", seen=NOW - 1)]
+    world = world_of(document(1), [secret_of(1, labels=labels)], [service], tasks)
+    plan = plan_of(desired_of("api"), world)
+    assert plan.conditions[0].reason == Reason.BAKING
+    assert plan_as_shown_by_status(plan, {}, "") == plan
