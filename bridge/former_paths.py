@@ -357,6 +357,10 @@ RETIRED = {
     "model.stored.requests": {"way_to_resume": "released.remedies"},
     "setup.advice": {"pinned_by": "released.remedies"},
     "operate.from_vault": {"in_request_terms": "released.remedies"},
+    "decide.services.retired": {
+        "hand_made_by_name": "released.hand_made",
+        "hand_made_secret_ids_by_name": "released.hand_made",
+    },
     "decide.services.unstarted": {"reason_of": "released.remedies"},
     "decide.rollout.judging.verdict": {
         "acquit_newer": "released.verdicts",

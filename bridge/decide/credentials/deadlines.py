@@ -298,6 +298,7 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
                 removed,
                 named=named,
                 former_names=former,
+                owners=context.hand_made_name_owners,
             )
             for reference in files.references:
                 names[service.id, reference.secret_id] = secret.name

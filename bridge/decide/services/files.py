@@ -38,7 +38,7 @@ nobody can read more than some reference allows, but a program may reject the fi
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace
 from itertools import combinations
@@ -50,6 +50,7 @@ from bridge.model.advice.step import (
 )
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import FileFields
+from bridge.model.configuration.hand_made_names import match_file_names
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile
@@ -153,6 +154,7 @@ def service_files_of(
     *,
     named: Collection[str] = ("",),
     former_names: Mapping[str, str] | None = None,
+    owners: Container[str] = (),
 ) -> ServiceFiles:
     """Return a service's references to a secret, and the changes that the configuration asks for.
 
@@ -167,6 +169,7 @@ def service_files_of(
         named: The keys of the secret's ``files``; a secret without ``files`` has one empty name.
         former_names: Further names of hand-made Docker secrets that this secret replaces. Each is
             mapped to the key of the secret's ``files`` that replaces it.
+        owners: The names of all entries' hand-made Docker secrets. Another entry's is not replaced.
     """
     references = service.references_to(own)
     if hold := _unknown_file_hold(service, name, files, named):
@@ -176,11 +179,13 @@ def service_files_of(
 
     by_file = _file_fields_by_file(name, files, named)
     taken_over: dict[str, str] = {}  # the file that replaces each hand-made or renamed secret
+    names = {file: docker_base_name_of_file(name, file) for file in named}
+    replaceable = group_by_key(_replaceable_references(service, names, former_names or {}, owners))
     for file, entries in by_file.items():
         has = any(ref.file == file for ref in references)
-        names = _current_and_former_names(name, file, former_names or {})
+        foreign = [ref for ref in replaceable.get(file, ()) if ref.secret_id not in own]
         ids = _hand_made_secret_ids_to_replace(
-            service, names, entries, own, swarm, unmapped, has_file=has
+            service, names[file], entries, foreign, swarm, unmapped, has_file=has
         )
         if isinstance(ids, Hold):
             return ServiceFiles(references=references, hold=replace(ids, secret=name))
@@ -200,13 +205,6 @@ def service_files_of(
         service, name, by_file, ServiceFiles(references=references, becomes=becomes, drops=drops)
     )
     return matched if matched.hold else _with_file_conflicts_reported(service, name, matched, swarm)
-
-
-def _current_and_former_names(
-    name: str, file: str, former_names: Mapping[str, str]
-) -> tuple[str, ...]:
-    former = (former_name for former_name, its_file in former_names.items() if its_file == file)
-    return (docker_base_name_of_file(name, file), *former)
 
 
 def _unknown_file_hold(
@@ -411,9 +409,9 @@ def _notice_if_owners_or_modes_differ(by_file: Iterable[tuple[str, Reference]]) 
 
 def _hand_made_secret_ids_to_replace(
     service: Service,
-    names: tuple[str, ...],
+    name: str,
     files: tuple[FileFields, ...],
-    own: AbstractSet[str],
+    named: list[Reference],
     swarm: SwarmView,
     unmapped: AbstractSet[str],
     *,
@@ -428,17 +426,12 @@ def _hand_made_secret_ids_to_replace(
     could be meant, or all Docker secrets with a fitting name belong to a bridge.
 
     Args:
-        names: The names that the hand-made secret may have: first the name of the configured file,
-            then its former names.
+        name: The name of the configured file's Docker secret, without ``_vN``.
         files: The file fields that are configured for this file in the service.
-        own: Ids of this secret's versions.
+        named: The references whose name fits the file, other than the secret's own versions.
         unmapped: Ids of the versions of secrets that have left the configuration.
         has_file: Whether the service already has this file from one of the bridge's versions.
     """
-    name = names[0]
-    named = [
-        ref for ref in _references_named_like_any_of(service, names) if ref.secret_id not in own
-    ]
     if not named:
         return frozenset()
     candidates = [
@@ -456,8 +449,15 @@ def _hand_made_secret_ids_to_replace(
     return _choose_hand_made_secret_to_replace(service, name, candidates)
 
 
-def _references_named_like_any_of(service: Service, names: Iterable[str]) -> Iterable[Reference]:
-    return dict.fromkeys(ref for name in names for ref in service.references_named_like(name))
+def _replaceable_references(
+    service: Service, names: Mapping[str, str], former: Mapping[str, str], owners: Container[str]
+) -> Iterator[tuple[str, Reference]]:
+    """Yield the references that a secret may replace by their name, each with the secret's file."""
+    bases = (*names.values(), *former)
+    for ref in dict.fromkeys(ref for base in bases for ref in service.references_named_like(base)):
+        match = match_file_names(names, former, ref.secret_name, owners)
+        if match and match.is_replaceable:
+            yield match.file, ref
 
 
 def _version_ids_of_renamed_secrets(

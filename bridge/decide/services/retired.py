@@ -11,15 +11,15 @@ from dataclasses import dataclass
 
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
+from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.model.versions.names import hand_made_base_names
 
 HandMadeIdsByName = Mapping[str, tuple[str, ...]]
-"""Ids of hand-made Docker secrets, by each secret name that their own name suggests."""
+"""Ids of hand-made Docker secrets, by one of the ``hand_made_base_names`` of their secret."""
 
 _LABEL_PRECISION = 1.0
 """Seconds by which a time in a label may be too early, because labels keep whole seconds."""
@@ -66,20 +66,6 @@ def last_rollout_version_and_time(
         if sent_at is not None and sent_at > started:
             latest, started = version, sent_at
     return latest, started
-
-
-def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
-    """Return the ids of the hand-made Docker secrets, by the secret that they may belong to.
-
-    For example, `db_v3` is listed under both `db` and `db_v3`. Docker secrets that a bridge
-    manages, or that serve as an alias, are left out.
-    """
-    return group_by_key(
-        (name, secret.id)
-        for secret in swarm.secrets
-        if not (swarm.is_managed(secret.id) or secret.id in swarm.alias_by_id)
-        for name in hand_made_base_names(secret.name)
-    )
 
 
 def latest_use_of_retired_version(
@@ -180,8 +166,10 @@ def _use_of_retired_version_in_spec(
     return RetiredVersionUse(name=name, started=started, in_spec=True) if started > since else None
 
 
+__getattr__ = retired_names(__name__)
+
+
 # Former names, which are released.
 last_rollout = last_rollout_version_and_time
-hand_made_by_name = hand_made_secret_ids_by_name
 RetiredUse = RetiredVersionUse
 retired_use = latest_use_of_retired_version
