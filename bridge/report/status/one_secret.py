@@ -194,6 +194,8 @@ def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[st
 
 def _version_state_in_plain_words(version: SecretVersion) -> str:
     word = version_state(version)
+    if word == "unused" and not version.counts_as_working_anywhere:
+        return "never confirmed"  # it may hold the password in use, so it is not to be revoked
     if word == _PARTLY_QUARANTINED:
         return (
             "failed on a service"
