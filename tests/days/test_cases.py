@@ -62,3 +62,26 @@ def test_two_versions_that_fail_in_turn_are_also_tried_together():
     day.agenda.clear()  # the deploys stop
     day.run_until(day.at + 3600)
     assert day.record.ended_at is not None
+
+
+def _day_until(name, second):
+    row = Row.named(name)
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    while day.at < second:
+        day.pass_second()
+    return day.record
+
+
+def _reached(record):
+    return {update.service for update in record.updates}
+
+
+def test_a_value_that_all_reject_reaches_one_service():
+    assert _reached(_day_until("wrong,many", 60)) == {"api"}
+
+
+def test_a_value_that_only_the_first_tolerates_reaches_five_more_and_is_taken_back():
+    record = _day_until("wrong,tolerant", 60)
+    assert _reached(record) == record.seconds.keys() - {"web6"}
+    assert all(seconds[-1].works for seconds in record.seconds.values())
+    assert all(code for _, _, code in record.waits)

@@ -15,7 +15,7 @@ from tests.support.commands import run_command
 
 def day_of(name, until):
     row = Row.named(name)
-    day = Day(row, Sidecar(row, checks_reuse=True))
+    day = Day(row, Sidecar(row, checks_reuse=True, one_at_a_time=True))
     run(day, until)
     return day
 
