@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from bridge.check.moved_users import check_for_users_that_survive_revocation
 from bridge.check.outage import check_outage_tolerance
+from bridge.check.shared_users import check_for_leases_of_one_user
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding
@@ -28,3 +29,4 @@ def check_credentials(
     yield from check_outage_tolerance(vault, view, desired, now, swarm=swarm_view)
     if swarm_view:
         yield from check_for_users_that_survive_revocation(swarm_view, view, desired.instance)
+        yield from check_for_leases_of_one_user(swarm_view, desired)

@@ -117,6 +117,7 @@ def _command_callback(
                 if operator.has_requested and not wait:
                     say(_request_only_recorded_message(**arguments))
             code = None
+            doubts: list[str] = []
             try:
                 if wait and configuration is None:
                     say("Cannot wait for the result: that needs a valid configuration.", err=True)
@@ -127,7 +128,7 @@ def _command_callback(
                     follow = partial(
                         _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    code = _wait_for_all_requests(
+                    code, doubts = _wait_for_all_requests(
                         options,
                         operator,
                         names,
@@ -137,18 +138,29 @@ def _command_callback(
                         until=until,
                     )
             finally:
-                done = code == Exit.DONE
-                if options.as_json:
-                    print_json({"asked": summary, "done": done})
-                elif done:
-                    say(_success_message(wait))
+                _print_result(options, summary, wait, doubts, done=code == Exit.DONE)
         sys.exit(code or Exit.DONE)
 
     return update_wrapper(click.pass_obj(run), make_request)
 
 
-def _success_message(wait: object) -> str:
-    return "Done. The former credential is no longer valid." if wait == WaitUntil.ENDED else "Done."
+def _print_result(
+    options: Options, summary: str, wait: object, doubts: Sequence[str], *, done: bool
+) -> None:
+    if options.as_json:
+        print_json({"asked": summary, "done": done})
+    elif done:
+        say(_success_message(wait, is_in_doubt=bool(doubts)))
+    for line in doubts:
+        say(encode.line(line), err=True)
+
+
+def _success_message(wait: object, *, is_in_doubt: bool) -> str:
+    if wait != WaitUntil.ENDED:
+        return "Done."
+    if is_in_doubt:
+        return "Done. Vault has revoked the former lease, but its user may still log in."
+    return "Done. The former credential is no longer valid."
 
 
 def _wait_for_all_requests(
@@ -160,10 +172,17 @@ def _wait_for_all_requests(
     *,
     is_rollback: bool,
     until: WaitUntil,
-) -> Exit:
-    """Follow each secret's request within one timeout, and return the worst exit code."""
+) -> tuple[Exit, list[str]]:
+    """Follow each secret's request within one timeout.
+
+    Returns:
+        The worst exit code, and the lines that warn of users who may have outlived their lease.
+    """
+    from bridge.report.unconfirmed_users import unconfirmed_users_lines
+
     began = time.monotonic()
     codes = []
+    doubts: list[str] = []
     for name in names:
         spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)
@@ -174,13 +193,20 @@ def _wait_for_all_requests(
         codes.append(_report_outcome(options, plan, name, expected, is_rollback=is_rollback))
         if until == WaitUntil.ENDED:
             codes.append(_warn_of_unrevoked_credentials(plan, name))
-    return max(codes)
+            for condition in (c for c in plan.conditions if c.name == name):
+                doubts += unconfirmed_users_lines(condition)
+    return max(codes), doubts
 
 
 def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
     """Warn if the credential that was to be replaced is still valid, and return the exit code."""
-    from bridge.decide.commands.pending_work import still_valid_former_generations
+    from bridge.decide.commands.pending_work import (
+        has_credentials_of_one_user,
+        still_valid_former_generations,
+    )
 
+    if has_credentials_of_one_user(name, plan):
+        return Exit.HELD  # that hold was printed with its own steps
     kept = [
         f"v{number}"
         for c in plan.conditions

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from bridge.decide.credentials.orphaned_users import why_user_survives_revocation
+from bridge.decide.credentials.unconfirmed_users import may_revocation_keep_user
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -75,6 +76,7 @@ def _database_user_may_outlive_lease(version: SecretVersion, world: World) -> bo
     return bool(
         (version.leased and version.leased.user_left)
         or why_user_survives_revocation(version, world.vault)
+        or may_revocation_keep_user(version, world)
     )
 
 

@@ -310,6 +310,7 @@ class Reason(StrEnum):
         Alert.YES,
         EffectOfExpiry.APART,
     )
+    SHARED_USER = "SharedUser", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
     FOREIGN_LEASE = "ForeignLease", ReasonFamily.OTHER, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
     ROLE_MISSING = "RoleMissing", ReasonFamily.MISSING, Owner.VAULT, Alert.YES, EffectOfExpiry.STAYS
     PRECHECK_FAILED = (

@@ -11,11 +11,13 @@ from collections.abc import Callable, Sequence
 from bridge.decide.commands.expected_version import ExpectedVersion
 from bridge.decide.commands.pending_work import (
     PendingWork,
+    has_credentials_of_one_user,
     pending_next_credential,
     pending_revocations,
     pending_work_of,
     why_next_credential_waits,
     why_request_waits,
+    why_revocations_fail,
 )
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
@@ -196,6 +198,8 @@ class _CommandWaitState:
             self._busy_at = now
             return waiting
         versions = view.versions_of(self._instance, self._name)
+        if has_credentials_of_one_user(self._name, plan):
+            return None  # the plan has the hold to report
         if self._until == WaitUntil.ENDED:
             return pending_revocations(versions, view)
         return (
@@ -215,7 +219,8 @@ class _CommandWaitState:
         """Return the awaited work together with the cause of its delay.
 
         Raises:
-            NotFollowed: No bridge is running, nor has one taken over.
+            NotFollowed: No bridge is running, nor has one taken over. Or the request waits for
+                static roles to get different users, which takes longer than any timeout.
         """
         view, now = world.swarm, world.vault.as_of
         unreadable = holder.seen if holder and holder.is_unexpired(now) else None
@@ -223,11 +228,16 @@ class _CommandWaitState:
         if now - self._led_at > LEADER_LEASE_TTL:  # until then another bridge may take over
             message = f"no bridge is running, and {self._name or 'this'} waits for {waiting.text}"
             raise RequestTimedOut(message, hint=SYNC_WILL_DO_IT)
+        error = (unreadable or {}).get(self._name)
+        is_rotation = request is not None and request.do == RequestCommand.ROTATE
+        if is_rotation and error and error.reason == Reason.SHARED_USER:
+            hint = f"`vault-bridge status {self._name}` gives the steps"
+            raise RequestTimedOut(f"{error.message}. The request waits for that", hint=hint)
         versions = view.versions_of(self._instance, self._name)
         cause = why_request_waits(self._name, request, versions, view, unreadable or {}, plan)
         if self._afresh and not cause:
             cause = why_next_credential_waits(self._name, view, plan)
-        return waiting.with_delay_reason(cause)
+        return waiting.with_delay_reason(cause).with_failure(why_revocations_fail(self._name, plan))
 
 
 def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:

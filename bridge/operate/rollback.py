@@ -110,7 +110,7 @@ def _require_usable_rollback_target(
         raise RequestRefused(f"version {to} of {name} is not mirrored; there are: {available}")
     if any(copy.leased and copy.leased.is_retiring_or_invalid for copy in copies):
         raise RequestRefused(
-            f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is no longer valid",
+            f"{Reason.CREDENTIAL_ENDED}: the credential of v{to} of {name} is retired or invalid",
             hint=f"`vault-bridge rotate {name}` makes a new credential",
         )
     target = requested_rollback_target(versions, request)

@@ -86,11 +86,11 @@ def sole_affected_service(condition: Condition, cause: Reason) -> str:
 def with_credential_expiry_sentence(step: str, condition: Condition) -> str:
     """Append a sentence on the expiry of the credential in use to the advice in ``step``.
 
-    The sentence says when the credential expires, or that it is invalid already. Nothing is
+    The sentence says when the credential expires, or that it is lost already. Nothing is
     appended if ``step`` is empty, or if the credential is valid and has no deadline.
     """
     if step and condition.has_lost_credential:
-        return f"{step}. This is urgent: the credential in use is no longer valid"
+        return f"{step}. This is urgent: services need a new credential"
     if step and condition.deadline is not None:
         return f"{step}. The credential in use expires at {timestamp(condition.deadline)}"
     return step

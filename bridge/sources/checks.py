@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from math import ceil
@@ -13,6 +12,7 @@ from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
 from bridge.model.content.payload import render
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.text.statements import statements_as_sql_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
 
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-_COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
 _CLOSES_CONNECTIONS = re.compile(
     r"(\b|_)(kill(?!\s+((hard|soft)\s+)?query\b)|terminate|disconnect)", re.IGNORECASE
 )
@@ -29,18 +28,6 @@ _CLOSES_CONNECTIONS = re.compile(
 TERMINATE_CONNECTIONS_SQL = (
     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
 )
-
-
-def statements_as_sql_text(statements: Iterable[str] | None) -> str:
-    """Return a role's statements as one text without comments; Vault accepts them in base64 too."""
-    return _COMMENT.sub("", "\n".join(map(_decode_if_base64, statements or ())))
-
-
-def _decode_if_base64(statement: str) -> str:
-    try:
-        return base64.b64decode(statement.strip(), validate=True).decode()
-    except ValueError:
-        return statement
 
 
 def statements_close_connections(statements: Iterable[str] | None) -> bool:

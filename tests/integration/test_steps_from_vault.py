@@ -8,41 +8,14 @@ from contextlib import closing
 
 import pytest
 
-from tests.docs.pages import bash, tools
 from tests.integration.pki_engine import FILES, new_issuer, pki_section, served_certificate
 from tests.integration.pki_engine import pki as pki  # noqa: PLC0414 - a fixture
+from tests.integration.vault_user import as_user, row, wait, with_status, with_status_rights
 from tests.support.granted import grant
 from tests.support.leases import ROTATE_ON_PATH, LeasedDatabase
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
-
-
-def as_user(lab, script, code=0):
-    """Run a script with Vault's address and token, and nothing of Docker or the configuration."""
-    environ = {"PATH": tools(lab.folder), "HOME": str(lab.folder), "DOCKER_HOST": "unix:///none"}
-    environ |= {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
-    output = bash(script, lab.folder, environ, code)
-    print(f"$ {script}\n{output}")
-    return output
-
-
-def with_status(lab):
-    auth = {"method": "token", "token_file": str(lab.token_file)}
-    vault = lab.vault_settings() or {"address": lab.vault_address, "auth": auth}
-    lab.settings(vault=vault | {"status": {"mount": lab.mount}})
-
-
-def wait(lab, path, *flags, code=0):
-    command = f"vault-bridge wait {lab.mount}/{path} --status {lab.mount}/bridge-status"
-    return as_user(lab, f"{command} --until unused --timeout 200s {' '.join(flags)}", code)
-
-
-def row(lab):
-    """Return the first row of `list`; empty if there is none yet."""
-    login = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
-    result = lab.run("list", "--status", f"{lab.mount}/bridge-status", "--json", code=None, **login)
-    return next(iter(json.loads(result.stdout or "{}").get("secrets", ())), {})
 
 
 def vault_command(step):
@@ -101,13 +74,6 @@ def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
         assert not leased.can_login(leaked)
         eventually(lambda: "ended" in leased.labels().get(1, {"ended": ""}))
         assert "v1, is no longer needed" in wait(lab, ROTATE_ON_PATH, "--version 2")
-
-
-def with_status_rights(lab):
-    with_status(lab)
-    return lab.json("policy")["policies"]["swarm-bridge"].replace(
-        "role/swarm-bridge/", "role/bridge/"
-    )
 
 
 def test_a_revoked_issuer(lab, pki):

@@ -12,7 +12,7 @@ from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
-from bridge.model.reasons import ROTATION_DELAY_REASONS, State
+from bridge.model.reasons import ROTATION_DELAY_REASONS, Reason, State
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -39,6 +39,10 @@ class PendingWork:
     def with_delay_reason(self, why: str) -> PendingWork:
         """Return this work with the cause of its delay added; unchanged if ``why`` is empty."""
         return PendingWork(f"{self.text}: {why}", self.parts | {why}) if why else self
+
+    def with_failure(self, message: str) -> PendingWork:
+        """Return this work with a sentence on a failure added; unchanged if that is empty."""
+        return PendingWork(f"{self.text}. {message}", self.parts | {message}) if message else self
 
     held_up_by = with_delay_reason  # released name
 
@@ -176,9 +180,23 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
     if not alive:
         return None
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
-    refusal = swarm.refusals.get(settled.secret)
+    refusal = refused_write_blocking_next_version(settled.secret, swarm)
     revocation = _pending_work_from_text(f"the revocation of the former credential ({numbers})")
     return revocation.with_delay_reason(refusal.message if refusal else "")
+
+
+def why_revocations_fail(name: str, plan: Plan) -> str:
+    """Return which revocations of a secret fail, and where to find the steps; empty if none."""
+    holds = (h for h in plan.holds if h.secret == name and h.reason == Reason.REVOCATION_FAILED)
+    messages = [hold.message for hold in holds]
+    if not messages:
+        return ""
+    return ". ".join((*messages, f"`vault-bridge status {name}` gives the next steps"))
+
+
+def has_credentials_of_one_user(name: str, plan: Plan) -> bool:
+    """Return whether a secret's credentials share a user, so that no revocation will come."""
+    return any(hold.secret == name and hold.reason == Reason.SHARED_USER for hold in plan.holds)
 
 
 def still_valid_former_generations(condition: Condition) -> list[int]:

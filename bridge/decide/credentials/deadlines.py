@@ -247,7 +247,9 @@ class _ReplacementForecast:
         if swarm.audit and swarm.audit.holds:
             return ReplacementObstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
         refusal = swarm.refusals.get(name)
-        if refusal and (name in self._creating or (name, "") in self._waiting):
+        if refusal is None or refusal.reason == Reason.REVOCATION_FAILED:
+            return None
+        if name in self._creating or (name, "") in self._waiting:
             return ReplacementObstacle(f"{refusal.reason}: {refusal.message}", refusal.reason)
         return None
 

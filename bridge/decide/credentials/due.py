@@ -20,6 +20,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.certificate_chains import has_outdated_ca_chain
 from bridge.decide.credentials.crashes import why_crashes_call_for_reissue
 from bridge.decide.credentials.orphaned_users import is_revocation_awaiting_role_fix
+from bridge.decide.credentials.shared_user import are_leases_of_one_user
 from bridge.decide.credentials.stage import Generation, forced_rotation_time, generation_of
 from bridge.decide.credentials.usable import is_rolled_back_by_operator, usable_generations
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
@@ -256,6 +257,12 @@ def _service_has_other_invalid_credential(version: SecretVersion, context: Conte
     return False
 
 
+def _is_kept_for_operator(version: SecretVersion, newest: SecretVersion, context: Context) -> bool:
+    """Return whether a former credential stays until somebody corrects its role or connection."""
+    awaits_fix = is_revocation_awaiting_role_fix(version, context)
+    return awaits_fix or are_leases_of_one_user(version, newest)
+
+
 def _is_rotation_unfinished(
     usable: Sequence[Generation], target: SecretTarget, context: Context
 ) -> bool:
@@ -264,9 +271,7 @@ def _is_rotation_unfinished(
     A rotation normally finishes when the newest credential is good and the former ones are retired.
     """
     swarm, newest = context.swarm, usable[0].mirror
-    former = [
-        g.mirror for g in usable[1:] if not is_revocation_awaiting_role_fix(g.mirror, context)
-    ]
+    former = [g.mirror for g in usable[1:] if not _is_kept_for_operator(g.mirror, newest, context)]
     has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:

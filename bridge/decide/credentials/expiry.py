@@ -18,6 +18,7 @@ from bridge.decide.credentials.deadlines import (
     CredentialDeadline,
 )
 from bridge.decide.credentials.stage import GenerationStage
+from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.decision import Decision, merge_decisions
 from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import LeaseRules
@@ -153,7 +154,7 @@ def _expiry_text(deadline: CredentialDeadline, context: Context) -> str:
             f"{timestamp(expires_at)}"
         )
     if lifetime.is_invalid:
-        return "is no longer valid"
+        return invalidity_text(deadline.generation, context)
     if deadline.generation.stage == GenerationStage.DOUBTFUL:
         return "was not found in Vault"
     if expires_at is not None:

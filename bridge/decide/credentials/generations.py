@@ -24,6 +24,7 @@ from bridge.decide.credentials.replacing import (
     with_new_credential_or_hold,
     with_rotations_batched,
 )
+from bridge.decide.credentials.shared_user import with_static_roles_of_one_user_held
 from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
 from bridge.decide.credentials.stage import (
     Generation,
@@ -36,6 +37,7 @@ from bridge.decide.credentials.usable import (
     with_leases_from_kv_checked,
     with_usable_generation,
 )
+from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.decision import Decision, merge_decisions
 from bridge.decide.versions.choose import MANY_MISSING_THRESHOLD
 from bridge.decide.versions.target import SecretTarget
@@ -124,6 +126,7 @@ def with_credentials_to_issue(
             result = with_new_credential_or_hold(
                 result, for_scheduling[target.secret.name], context
             )
+            result = with_static_roles_of_one_user_held(result, context)
         former = _former_source_generations(target, generations)
         if former:
             result = with_former_role_generations(result, former)
@@ -296,7 +299,8 @@ def _reasons_to_replace_urgently(
             GenerationStage.RETIRING,
             GenerationStage.ENDED,
         ):
-            urgent[version.id] = f"the credential of {version.docker_name} is no longer valid"
+            state = invalidity_text(generation, context)
+            urgent[version.id] = f"the credential of {version.docker_name} {state}"
         elif forced_at is not None and context.now >= forced_at and generation.hard_end is not None:
             when = timestamp(generation.hard_end)
             urgent[version.id] = f"the credential of {version.docker_name} expires at {when}"

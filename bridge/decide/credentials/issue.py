@@ -30,6 +30,7 @@ from bridge.decide.credentials.stage import (
     did_missing_credential_expire,
     forced_rotation_time,
 )
+from bridge.decide.credentials.unconfirmed_users import label_of_inherited_users
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
 from bridge.decide.versions.target import SecretTarget, secret_occupying_name
 from bridge.model.cycle.actions import MintGeneration
@@ -108,6 +109,7 @@ def action_to_issue_credential(
     labels = {
         SHAPE: secret.content.shape,
         **_labels_counting_past_failures(generations, reason, context),
+        **label_of_inherited_users(target.all_versions),
     }
     requester_labels, position = _labels_for_fulfilled_requests(
         target, newest, role, context, rotate=rotate

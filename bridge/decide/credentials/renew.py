@@ -11,6 +11,10 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule
+from bridge.decide.credentials.failed_revocations import (
+    hold_for_recorded_failure,
+    plan_label_of_failed_revocation,
+)
 from bridge.decide.credentials.orphaned_users import (
     hold_for_undropped_db_user,
     next_step_for_undropped_db_user,
@@ -28,6 +32,11 @@ from bridge.decide.credentials.revoke import (
     plan_retirement,
     step_for_retiring_generation,
 )
+from bridge.decide.credentials.shared_user import (
+    hold_for_leases_of_one_user,
+    is_rotation_of_role_unsafe,
+    needed_lease_of_same_user,
+)
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
@@ -36,7 +45,9 @@ from bridge.decide.credentials.stage import (
     lease_renewal_action,
     why_credential_was_lost,
 )
+from bridge.decide.credentials.unconfirmed_users import next_step_to_note_unconfirmed_user
 from bridge.decide.credentials.unrevoked import hold_if_due_revocation_is_skipped
+from bridge.decide.credentials.validity import may_still_work
 from bridge.decide.decision import (
     EMPTY_DECISION,
     Decision,
@@ -104,13 +115,12 @@ def plan_renewals_and_revocations(
     for generation in generations:
         if generation.stage == GenerationStage.ENDED:
             continue
-        version = generation.mirror
-        is_frozen = frozen and not is_revocation_requested(version, context.swarm)
-        miss = why_user_survives_revocation(version, context.vault) if generation.lease else None
-        # A revocation that is sure to miss its user would only end the lease.
-        is_suspended = is_frozen or bool(miss and miss.correction)
-        may_retire = version.id in due_ids and not is_suspended
-        if left := next_step_for_undropped_db_user(generation, context):
+        is_frozen = frozen and not is_revocation_requested(generation.mirror, context.swarm)
+        is_suspended = is_frozen or _would_revocation_do_harm(
+            generation, generations, due_ids, context
+        )
+        may_retire = generation.mirror.id in due_ids and not is_suspended
+        if left := _next_step_for_left_user(generation, generations[0], context):
             next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
             next_step = _next_step_for_valid_generation(
@@ -120,21 +130,55 @@ def plan_renewals_and_revocations(
             next_step = _next_step_depending_on_stage(
                 generation, target, context, may_retire=may_retire, frozen=is_suspended
             )
-        decisions.append(next_step.decision)
-        hold = hold_if_due_revocation_is_skipped(
-            generation, target, due_ids, context, frozen=is_frozen
+        decisions += next_step.decision, plan_label_of_failed_revocation(generation, context)
+        hold = (
+            _hold_if_revocation_misses_user(generation, due_ids, context)
+            or hold_if_due_revocation_is_skipped(
+                generation, target, due_ids, context, frozen=is_frozen
+            )
+            or hold_for_recorded_failure(generation, next_step, context)
+            or hold_for_leases_of_one_user(generation, generations, due_ids)
         )
-        if miss and _is_due_for_revocation(generation, due_ids):
-            hold = hold_for_undropped_db_user(version, miss)
         if hold:
             decisions.append(Decision(holds=(hold,)))
             next_step = NextStep("its revocation is held up")
-        conditions.append(_lease_condition(generation, next_step))
+        conditions.append(_lease_condition(generation, next_step, context))
     return merge_decisions(decisions), tuple(reversed(conditions))
 
 
-def _is_due_for_revocation(generation: Generation, due_ids: frozenset[str]) -> bool:
-    return generation.mirror.id in due_ids or generation.stage == GenerationStage.RETIRING
+def _would_revocation_do_harm(
+    generation: Generation,
+    generations: Sequence[Generation],
+    due_ids: frozenset[str],
+    context: Context,
+) -> bool:
+    miss = (
+        why_user_survives_revocation(generation.mirror, context.vault) if generation.lease else None
+    )
+    if miss and miss.correction:
+        return True  # it is sure to miss its user, and would only end the lease
+    # It would invalidate another generation too (I4).
+    same_user = needed_lease_of_same_user(generation, generations, due_ids)
+    return same_user is not None or is_rotation_of_role_unsafe(generation, context)
+
+
+def _hold_if_revocation_misses_user(
+    generation: Generation, due_ids: frozenset[str], context: Context
+) -> Hold | None:
+    version = generation.mirror
+    is_due = version.id in due_ids or generation.stage == GenerationStage.RETIRING
+    if not (is_due and generation.lease):
+        return None
+    miss = why_user_survives_revocation(version, context.vault)
+    return hold_for_undropped_db_user(version, miss) if miss else None
+
+
+def _next_step_for_left_user(
+    generation: Generation, newest: Generation, context: Context
+) -> NextStep | None:
+    """Return the step for a user that is known or suspected to outlive its lease; else None."""
+    known = next_step_for_undropped_db_user(generation, context)
+    return known or next_step_to_note_unconfirmed_user(generation, newest.mirror, context)
 
 
 def _next_step_for_valid_generation(
@@ -242,7 +286,9 @@ def _next_step_for_non_working_credential(
     return NextStep("services leave it", why=why_credential_was_lost(generation), decision=decision)
 
 
-def _lease_condition(generation: Generation, next_step: NextStep) -> LeaseCondition:
+def _lease_condition(
+    generation: Generation, next_step: NextStep, context: Context
+) -> LeaseCondition:
     lease, custody, leased = generation.lease, generation.custody, generation.mirror.leased
     lease_expiry = 0.0
     if lease:
@@ -263,6 +309,8 @@ def _lease_condition(generation: Generation, next_step: NextStep) -> LeaseCondit
         user=leased.user if leased else "",
         static=generation.mirror.identity.source.ending == InvalidatedBy.ROTATION,
         serial=leased.serial if leased else "",
+        may_still_work=may_still_work(generation, context),
+        unconfirmed_users=leased.unconfirmed_users if leased else (),
     )
 
 

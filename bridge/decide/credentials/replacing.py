@@ -43,6 +43,7 @@ from bridge.decide.credentials.usable import (
     quarantines_caused_by_failures,
     usable_generations,
 )
+from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.versions.approvals import may_issue_outside_windows
 from bridge.decide.versions.failing import is_stalled_by_crashes
 from bridge.decide.versions.prune import why_still_needed
@@ -164,7 +165,7 @@ def _decide_whether_to_issue(
     due = rotation_schedule_of(target, generations, context)
     live = [g for g in generations if _may_services_use_generation(g)]
     if pause:
-        return _hold_for_paused_rotation(pause, generations[0].mirror, live, due, context)
+        return _hold_for_paused_rotation(pause, generations, live, due, context)
     newest = generations[0]
     if newest in live and needs_recreating(newest.mirror, target.secret, context.swarm):
         return Reason.NEW_GENERATION, f"a file of {newest.mirror.docker_name} was removed"
@@ -258,16 +259,19 @@ def _why_operator_requested_rotation(newest: SecretVersion, swarm: SwarmView) ->
 
 def _hold_for_paused_rotation(
     pause: Pause,
-    newest: SecretVersion,
+    generations: Sequence[Generation],
     live: Sequence[Generation],
     due: RotationSchedule,
     context: Context,
 ) -> Hold | None:
     """Return a hold if a paused secret needs a new credential; None if it needs none yet."""
+    newest = generations[0].mirror
     name = newest.secret
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     if not live:
-        reason, problem = Reason.LEASE_ENDING, "the credential in use is no longer valid"
+        in_use = _generations_of_updatable_services(generations, context.swarm) or generations
+        state = invalidity_text(in_use[0], context)
+        reason, problem = Reason.LEASE_ENDING, f"the credential in use {state}"
     elif _is_rotation_forced_by_expiry(due, context.now):
         reason, problem = Reason.LEASE_ENDING, f"the credential in use expires soon ({due.why})"
     elif request_reason:

@@ -422,7 +422,7 @@ def step_for_retiring_generation(
         return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not version.identity.source.has_lease:
         return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
-    if _is_revocation_stuck(lease, context.now):
+    if is_revocation_stuck(lease, context.now):
         return _next_step_for_stuck_revocation(version, lease, context.now)
     return _next_step_for_retiring_lease(version, lease, absent, rules, context, frozen=frozen)
 
@@ -542,7 +542,8 @@ def _why_revoked_before_rollout(version: SecretVersion, swarm: SwarmView) -> str
     return "an operator wants it revoked at once" + (", and services still use it" if used else "")
 
 
-def _is_revocation_stuck(lease: Life, now: float) -> bool:
+def is_revocation_stuck(lease: Life, now: float) -> bool:
+    """Return whether Vault still has a lease that it should have revoked by now."""
     return bool(lease.failed) or lease.ends + REVOCATION_OVERDUE_AFTER < now
 
 
@@ -558,23 +559,26 @@ def _next_step_for_stuck_revocation(version: SecretVersion, lease: Life, now: fl
        must act.
     3. Vault has given up, after six tries in 10 to 20 minutes (``revoke_error``).
     """
-    user = version.leased.user if version.leased else ""
-    danger = f"the user {user} may still log in" if user else "it may still be valid"
-    message = f"Vault cannot revoke the credential of {version.docker_name}: {danger}"
     following = "Vault tries again to revoke it"
+    outlook = ". Vault gives up some 10 minutes after its first try"
     if lease.failed:
-        message += f". Vault has given up ({lease.failed})"
         following = "somebody must revoke it"
-    else:
-        message += ". Vault gives up some 10 minutes after its first try"
-    hold = Hold(
-        secret=version.secret,
-        reason=Reason.REVOCATION_FAILED,
-        message=message,
-        version_id=version.id,
-    )
+        outlook = f". Vault has given up ({lease.failed})"
+    hold = failed_revocation_hold(version, outlook)
     vault_retries = not lease.failed and now < lease.ends + VAULT_RETRY_PERIOD
     return NextStep(following, decision=Decision(holds=(hold,), ending=vault_retries))
+
+
+def failed_revocation_hold(version: SecretVersion, suffix: str = "") -> Hold:
+    """Return the hold for a credential that Vault has tried to revoke, without success."""
+    user = version.leased.user if version.leased else ""
+    danger = f"the user {user} may still log in" if user else "it may still be valid"
+    return Hold(
+        secret=version.secret,
+        reason=Reason.REVOCATION_FAILED,
+        message=f"Vault cannot revoke the credential of {version.docker_name}: {danger}{suffix}",
+        version_id=version.id,
+    )
 
 
 def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
@@ -588,7 +592,7 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
             revocations are suspended.
     """
     version = generation.mirror
-    if generation.lease and _is_revocation_stuck(generation.lease, now):
+    if generation.lease and is_revocation_stuck(generation.lease, now):
         return _next_step_for_stuck_revocation(version, generation.lease, now)
     if not ends:
         return NextStep("it is gone in Vault; services leave it")

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, GenerationStage, forced_rotation_time
+from bridge.decide.credentials.validity import may_still_work
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import SecretChange
@@ -96,9 +97,9 @@ def with_leases_from_kv_checked(
         )
         return replace(target, hold=Hold(secret=name, reason=Reason.FOREIGN_LEASE, message=message))
     if newest.stage == GenerationStage.VANISHED:
+        state = "has ended" if may_still_work(newest, context) else "is no longer valid"
         message = (
-            f"the lease of {version.docker_name} is no longer valid:"
-            f" {target.secret.source} needs another"
+            f"the lease of {version.docker_name} {state}: {target.secret.source} needs another"
         )
         return replace(
             target, hold=Hold(secret=name, reason=Reason.LEASE_VANISHED, message=message)

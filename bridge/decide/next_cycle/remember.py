@@ -78,7 +78,7 @@ def next_memory(
         seen=_when_current_versions_were_first_seen(targets, memory, now),
         watches=_task_observations(context),
         verdicts=_refused_content_by_secret(memory, outcomes),
-        backoffs=_updated_backoffs(memory, outcomes, now),
+        backoffs=_updated_backoffs(context, outcomes),
         rolls=_recent_service_update_times(memory, outcomes, now),
         second_looks={
             t.secret.name: confirmation
@@ -109,11 +109,14 @@ def _refused_content_by_secret(
     return {**memory.verdicts, **refused}
 
 
-def _updated_backoffs(
-    memory: Memory, outcomes: Iterable[Outcome], now: float
-) -> dict[str, Backoff]:
+def _updated_backoffs(context: Context, outcomes: Iterable[Outcome]) -> dict[str, Backoff]:
     """Return the backoff of each failed action; an action that succeeded loses its backoff."""
-    backoffs = {key: b for key, b in memory.backoffs.items() if b.until > now - LONGEST_BACKOFF}
+    now = context.now
+    backoffs = {
+        key: backoff
+        for key, backoff in context.memory.backoffs.items()
+        if backoff.until > now - LONGEST_BACKOFF and not _has_credential_ended(backoff, context)
+    }
     for outcome in outcomes:
         key = backoff_key_of(outcome.action)
         if outcome.result in _FIRST_RETRY_DELAYS:
@@ -126,6 +129,14 @@ def _updated_backoffs(
             for stale_key in [key for key in earlier if is_backoff_key_of_create_secret(key)]:
                 del backoffs[stale_key]
     return backoffs
+
+
+def _has_credential_ended(backoff: Backoff, context: Context) -> bool:
+    """Return whether a failed action was about a generation that has ended since."""
+    if not backoff.version_id:
+        return False
+    version = context.swarm.version_by_id.get(backoff.version_id)
+    return version is None or version.leased is None or bool(version.leased.ended)
 
 
 def _recent_service_update_times(
@@ -173,6 +184,7 @@ def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float)
         unknown=unknown,
         secrets=secrets,
         service=service,
+        version_id=outcome.action.secret_id if isinstance(outcome.action, TendGeneration) else "",
     )
     if isinstance(outcome.action, MintGeneration):
         return _backoff_after_failure_to_issue(

@@ -17,7 +17,7 @@ from bridge.model.advice.table import (
 )
 from bridge.model.cycle.conditions import Condition, UnrevokedCredential
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Owner, Reason
 
 _MAX_SERVICES_WITH_STEPS = 5
 """Most services whose individual steps are listed in the advice for one cause."""
@@ -39,8 +39,9 @@ def advice_steps_for(
 ) -> Steps:
     """Return the steps that an operator should take to fix a secret's problem.
 
-    The steps against the cause come first. Then come the steps that remove whatever would hold up
-    the corrected version, such as a pause. The result is empty if no step helps against the cause.
+    The steps against the cause come first, unless a leaked user is still to be locked. Then come
+    the steps that remove whatever would hold up the corrected version, such as a pause. The result
+    is empty if no step helps against the cause, and no revocation fails.
 
     Args:
         cause: The reason to advise on; by default the condition's root cause.
@@ -50,6 +51,11 @@ def advice_steps_for(
     """
     cause = cause or condition.root_reason
     steps = _helpful_advice_for_cause(condition, cause, service)
+    # A user can be locked now, whatever holds up the replacement of its credential.
+    must_lock = any(credential.is_urgent or not steps for credential in condition.unrevoked)
+    if must_lock and cause != Reason.REVOCATION_FAILED:
+        locking = _helpful_advice_for_cause(condition, Reason.REVOCATION_FAILED, "")
+        steps = join_advice_steps((locking, steps))
     if not steps:
         return ()
     if cause == Reason.SERVICE_UNHEALTHY:
@@ -83,6 +89,19 @@ def advice_for_unchecked_credential(condition: Condition) -> Steps:
     return (step,) if step else ()
 
 
+def advice_for_unconfirmed_users(condition: Condition) -> Steps:
+    """Return the advice on users that may have outlived their lease; empty if there are none."""
+    users = condition.unconfirmed_users
+    if not users:
+        return ()
+    lock = (
+        f"lock or drop the user {' and the user '.join(users)} in the database and end open"
+        " sessions, since Vault has revoked only the lease"
+    )
+    correct = "let the role's `revocation_statements` drop or lock its users"
+    return Step(lock, by=Owner.WRITER), Step(correct, then=True, by=Owner.WRITER)
+
+
 def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str) -> Steps:
     if cause == Reason.PAUSED:
         # Skip ``futile_commands``: it lists `resume` only as a way to undo a rollback.
@@ -92,6 +111,10 @@ def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str)
         for case in condition.own_steps
         if case.reason == cause and (not service or case.service in ("", service))
     ]
+    if cause == Reason.REVOCATION_FAILED:
+        # No hold has its own steps for a lease that has expired and stays.
+        unrevoked = (each for each in condition.unrevoked if each.lease or not own)
+        own = [*map(_advice_for_failed_revocation, unrevoked), *own]
     parts = own[:_MAX_SERVICES_WITH_STEPS] or [_standard_advice_for_cause(condition, cause)]
     return join_advice_steps(
         tuple(_without_useless_steps(part, condition, cause)) for part in parts
@@ -99,8 +122,6 @@ def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str)
 
 
 def _standard_advice_for_cause(condition: Condition, cause: Reason) -> Steps:
-    if cause == Reason.REVOCATION_FAILED and condition.unrevoked:
-        return _advice_for_failed_revocation(condition.unrevoked[0])
     if cause == Reason.PATH_MISSING and not condition.versions:
         # The path was never seen, so it is more likely mistyped than lost.
         return CORRECT_PATH, Step("write the secret", Write(), when="the path is right")

@@ -166,6 +166,8 @@ def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[U
                 serial=version.leased.serial,
                 lease=version.leased.lease if has_expired else "",
                 namespace=version.identity.source.namespace,
+                is_urgent=bool(version.leased.at_once)
+                or (has_expired and not version.leased.retiring),
             )
 
 

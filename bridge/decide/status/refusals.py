@@ -9,7 +9,7 @@ The leader therefore stores one ``RefusedWrite`` for each such secret in the sta
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
@@ -53,12 +53,7 @@ def refused_writes_to_store(
 
     # Keep a stored refusal while its action is tried again, as by a new leader without backoffs.
     stored = context.swarm.refusals
-    retried = _secret_names_affected_by_actions(chains)
-    to_store = {
-        name: refusal
-        for name, refusal in stored.items()
-        if name in retried and refusal.reason != Reason.REVOCATION_FAILED
-    }
+    to_store = _refusals_being_retried(stored, chains)
 
     # Date the present refusals.
     for name, refusal in refused.items():
@@ -68,6 +63,27 @@ def refused_writes_to_store(
         else:
             to_store[name] = replace(refusal, at=timestamp(context.now))
     return to_store
+
+
+def _refusals_being_retried(
+    stored: Mapping[str, RefusedWrite], chains: Sequence[Chain]
+) -> dict[str, RefusedWrite]:
+    names, steps = _secret_names_affected_by_actions(chains), _keys_of_due_lease_steps(chains)
+    return {
+        name: refusal
+        for name, refusal in stored.items()
+        if name in names and refusal.reason != Reason.REVOCATION_FAILED
+        if refusal.step in steps or not refusal.step
+    }
+
+
+def _keys_of_due_lease_steps(chains: Iterable[Chain]) -> set[str]:
+    """Return the backoff keys of this cycle's renewals and revocations.
+
+    The error of any other such step is over, and must not be blamed for the next delay.
+    """
+    actions = (action for chain in chains for action in chain)
+    return {backoff_key_of(action) for action in actions if isinstance(action, TendGeneration)}
 
 
 def _secret_names_affected_by_actions(chains: Iterable[Chain]) -> set[str]:
@@ -80,7 +96,7 @@ def _secret_names_affected_by_actions(chains: Iterable[Chain]) -> set[str]:
 
 
 def _backoffs_not_reported_by_holds(
-    memory: Memory, unrevoked: Iterable[Hold], chains: Iterable[Chain]
+    memory: Memory, unrevoked: Iterable[Hold], chains: Sequence[Chain]
 ) -> dict[str, Backoff]:
     """Return the backoffs of failed actions, except for revocations that are reported already.
 
@@ -89,7 +105,8 @@ def _backoffs_not_reported_by_holds(
         chains: This cycle's actions, which include the retries of those revocations.
     """
     version_ids = {hold.version_id for hold in unrevoked}
-    backoffs = dict(memory.backoffs)
+    steps = _keys_of_due_lease_steps(chains)
+    backoffs = {key: b for key, b in memory.backoffs.items() if key in steps or not b.version_id}
     for chain in chains:
         action = chain[-1]
         if isinstance(action, TendGeneration) and action.secret_id in version_ids:
@@ -118,7 +135,10 @@ def _refused_writes_from_backoffs(
             earlier = by_name.get(name)
             if earlier is None or not services:
                 # A refusal for the whole secret replaces one for some of its services.
-                by_name[name] = RefusedWrite(backoff.reason, backoff.message, "", services)
+                step = key if backoff.version_id else ""
+                by_name[name] = RefusedWrite(
+                    backoff.reason, backoff.message, "", services, step=step
+                )
             elif earlier.services:
                 # Several services share the message of the first.
                 all_services = tuple(sorted({*earlier.services, *services}))

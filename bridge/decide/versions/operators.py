@@ -278,7 +278,7 @@ def _plan_rollback(
     if rollback_target is None:
         return f"version {request.to} is not mirrored (any more)"
     if rollback_target.id in target.ended:
-        return f"{Reason.CREDENTIAL_ENDED}: the credential of v{request.to} is no longer valid"
+        return f"{Reason.CREDENTIAL_ENDED}: the credential of v{request.to} is retired or invalid"
     # The command goes by the labels, so the operator may not have known of a recent deletion.
     deletion = target.deletion_of(rollback_target)
     if deletion == Deletion.DESTROYED and request.deletion != Deletion.DESTROYED:
@@ -414,6 +414,8 @@ def _plan_rotate(
         return f"{name} is not a leased credential: write a new version to {source}"
     if request.at_once and not target.secret.source.revokes:
         return f"nothing of {target.secret.name} is revoked: set `revoke: true` for it first"
+    if target.hold and target.hold.reason == Reason.SHARED_USER:
+        return None  # `--revoke-first` would retire a password that nothing can replace
     # Every generation up to the request is marked, also those of a former role: nobody can tell
     # which one leaked, and during a rollout or after a rollback services are not on the newest.
     answer = next((v for v in reversed(target.mirrors) if v.was_issued_after(request)), None)

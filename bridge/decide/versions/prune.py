@@ -102,7 +102,7 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
         why = f"unused, and beyond `retain.versions` ({retain.versions})"
         if version.id in destroyed:
             cause = (
-                "its credential is no longer valid"
+                "its credential has expired or was revoked in Vault"
                 if version.leased
                 else "it is destroyed in Vault"
             )

@@ -254,6 +254,15 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
             needs=SourceTrait.ISSUED,
         ),
     ),
+    Reason.SHARED_USER: (
+        _vault_admin_step("give each static role its own user", needs=SourceTrait.ROTATED),
+        _vault_admin_step(
+            "give the role's connection a `username_template` that has `random` in it",
+            kinds=("database", "leased", "kv.lease"),
+        ),
+        replace(_WRITE_NEW_PIPELINE_LEASE, then=True),
+        replace(ROTATE, then=True),
+    ),
     Reason.FOREIGN_LEASE: (
         _writer_step(
             "check the pipeline",
@@ -297,8 +306,14 @@ def failed_revocation_steps(user: str = "USER", lease: tuple[str, ...] = ("LEASE
             then=True,
         ),
         _writer_step(
-            "correct what the message names; the former password works until then",
+            f"give the user {user} another password in the database, and end its sessions",
+            when="the password has leaked",
             needs=SourceTrait.ROTATED,
+        ),
+        _writer_step(
+            "correct what keeps Vault from rotating the role; the bridge tries again",
+            needs=SourceTrait.ROTATED,
+            then=True,
         ),
         _writer_step(
             "correct what the message names; the revocation is tried again",

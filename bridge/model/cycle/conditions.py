@@ -175,6 +175,9 @@ class LeaseCondition:
             expiry.
         by_expiry: Whether the next step is due because ``hard_end`` is near; None if unknown.
         retiring: Whether the bridge has stopped renewing it on purpose.
+        may_still_work: Whether it is retired or lost, but is not known to be invalid.
+        unconfirmed_users: The users that it has replaced, and who may still log in although
+            Vault has revoked their lease.
     """
 
     version: int
@@ -190,6 +193,8 @@ class LeaseCondition:
     serial: str = ""
     by_expiry: bool | None = None
     retiring: bool = False
+    may_still_work: bool = False
+    unconfirmed_users: tuple[str, ...] = ()
 
     @property
     def ends(self) -> float | None:
@@ -234,6 +239,7 @@ class UnrevokedCredential:
         lease: The lease id, once the lease has expired. Until then it is empty, since the id could
             be used to renew the lease.
         namespace: Vault's namespace of the lease.
+        is_urgent: Whether somebody has asked for its revocation, so that it may have leaked.
     """
 
     version: int
@@ -241,6 +247,7 @@ class UnrevokedCredential:
     serial: str = ""
     lease: str = field(default="", repr=False)
     namespace: str = ""
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -348,6 +355,16 @@ class Condition:
     def failing_services(self) -> tuple[str, ...]:
         """The names of the services that have a ``failure``."""
         return tuple(service.name for service in self.services if service.failure)
+
+    @property
+    def unconfirmed_users(self) -> tuple[str, ...]:
+        """The former users who may still log in, although Vault has revoked their lease."""
+        return self.leases[-1].unconfirmed_users if self.leases else ()
+
+    @property
+    def may_lost_credential_work(self) -> bool:
+        """Whether ``has_lost_credential`` is about one that is not known to be invalid."""
+        return self.has_lost_credential and any(lease.may_still_work for lease in self.leases)
 
     @property
     def has_newer_version_in_vault(self) -> bool:

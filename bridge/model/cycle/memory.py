@@ -133,6 +133,7 @@ class Backoff:
         since: For a ``MintGeneration``: the first failure with this ``reason`` and ``request``.
         leases_left: The number of these failures that may have left a credential valid.
         is_slowed: Whether the retry is delayed by hours, because failures left credentials valid.
+        version_id: For a ``TendGeneration``: the id of the generation; else empty.
     """
 
     tries: int
@@ -148,6 +149,7 @@ class Backoff:
     since: float | None = None
     leases_left: int = 0
     is_slowed: bool = False
+    version_id: str = ""
 
     def shifted(self, seconds: float) -> Backoff:
         """Return a copy with ``seconds`` added to all times, after the clock has jumped."""

@@ -223,7 +223,9 @@ EVENTS: Mapping[Event, EventDefinition] = {
     Event.LEASE_SHORTENED: EventDefinition(
         "info", "a lease was shortened to `lease.grace`", _VERSION
     ),
-    Event.LEASE_REVOKED: EventDefinition("info", "a lease was revoked", _VERSION),
+    Event.LEASE_REVOKED: EventDefinition(
+        "info", "Vault is seen to have revoked a retired lease", _VERSION
+    ),
     Event.CUSTODY_REVOKED: EventDefinition(
         "info or warning",
         "the token that held a lease was revoked; a warning where the lease had vanished",

@@ -18,7 +18,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import string_field_value
 from bridge.model.reasons import Reason
-from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION
+from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION, read_unconfirmed_users
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     Life,
@@ -34,6 +34,7 @@ from bridge.model.versions.labels import (
     EXPIRES,
     ISSUER,
     LEASE,
+    PREFIX,
     REQUESTS_AFTER,
     RETIRING,
     REVOKE_AT_ONCE,
@@ -45,6 +46,8 @@ from bridge.model.versions.labels import (
     USER,
     VANISHED,
 )
+
+REVOCATION_FAILED = f"{PREFIX}revocation_failed"
 
 REVOKE_BEFORE_ROLLOUT = "first"
 REVOKE_WITHOUT_GRACE = "now"
@@ -83,6 +86,9 @@ class Leased:
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
         user_place: For a database user: the ``UserLocation`` of its role when it was issued.
         user_left: Why the user may have outlived its lease; empty if nothing suggests that.
+        unconfirmed_users: The users of this and earlier generations whose lease Vault has revoked
+            by statements that may have kept them.
+        revocation_failed: Since when its revocation is known to fail, RFC 3339; otherwise empty.
     """
 
     role: str
@@ -106,6 +112,8 @@ class Leased:
     chain: str = ""
     user_place: str = ""
     user_left: str = ""
+    unconfirmed_users: tuple[str, ...] = ()
+    revocation_failed: str = ""
 
     @property
     def is_tracked(self) -> bool:
@@ -152,6 +160,8 @@ class Leased:
             chain=labels.get(CHAIN, ""),
             user_place=labels.get(USER_LOCATION, ""),
             user_left=labels.get(USER_LEFT, ""),
+            unconfirmed_users=read_unconfirmed_users(labels),
+            revocation_failed=labels.get(REVOCATION_FAILED, ""),
         )
 
 

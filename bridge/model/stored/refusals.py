@@ -7,7 +7,7 @@ records a write that a server rejects, which is retried; its label is named ``tr
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
@@ -67,12 +67,14 @@ class RefusedWrite:
     Attributes:
         at: When it was first refused, RFC 3339.
         services: Names of the services whose update is refused; empty for the whole secret.
+        step: For a renewal or revocation: the key of its backoff. Empty for any other write.
     """
 
     reason: Reason
     message: str
     at: str
     services: tuple[str, ...] = ()
+    step: str = field(default="", kw_only=True)
 
     def __post_init__(self) -> None:
         # Earlier releases stored messages unmasked (I6). New messages are masked the same way, or
@@ -89,6 +91,8 @@ class RefusedWrite:
         raw: dict[str, object] = {"reason": self.reason, "message": self.message, "at": self.at}
         if self.services:
             raw["services"] = self.services
+        if self.step:
+            raw["step"] = self.step
         return json.dumps(raw, ensure_ascii=False)
 
     @classmethod
@@ -98,7 +102,7 @@ class RefusedWrite:
             raw = json.loads(text)
             services = tuple(str(name) for name in raw.get("services", ()))
             message, at = str(raw["message"]), str(raw["at"])
-            return cls(Reason(raw["reason"]), message, at, services)
+            return cls(Reason(raw["reason"]), message, at, services, step=str(raw.get("step", "")))
         except PARSE_ERRORS:
             return None
 

@@ -7,13 +7,15 @@ find the user. So a user may outlive its lease if the two places differ.
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, dataclass, field
 
 from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 from bridge.model.versions.labels import PREFIX
 
 USER_LOCATION = f"{PREFIX}user_place"
 USER_LEFT = f"{PREFIX}user_left"
+UNCONFIRMED_USERS = f"{PREFIX}unconfirmed_users"
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,11 +25,13 @@ class UserLocation:
     Attributes:
         connection: The role's ``db_name``.
         created_in, dropped_in: For MongoDB: the ``db`` of its creation and revocation statements.
+        may_keep_users: Whether its revocation statements appear to neither drop nor lock a user.
     """
 
     connection: str
     created_in: str | None = None
     dropped_in: str | None = None
+    may_keep_users: bool = field(default=False, kw_only=True)
 
     @property
     def drops_in_wrong_database(self) -> bool:
@@ -41,7 +45,8 @@ class UserLocation:
 
     def write(self) -> str:
         """Serialise the connection and databases for a label on a generation."""
-        return json.dumps({key: value for key, value in asdict(self).items() if value is not None})
+        items = asdict(self).items()
+        return json.dumps({key: value for key, value in items if value not in (None, False)})
 
     @classmethod
     def read(cls, text: str) -> UserLocation | None:
@@ -50,7 +55,12 @@ class UserLocation:
             return None
         try:
             stored = json.loads(text)
-            return cls(stored["connection"], stored.get("created_in"), stored.get("dropped_in"))
+            return cls(
+                stored["connection"],
+                stored.get("created_in"),
+                stored.get("dropped_in"),
+                may_keep_users=bool(stored.get("may_keep_users")),
+            )
         except (KeyError, TypeError, ValueError):
             return None
 
@@ -60,3 +70,19 @@ def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
     if isinstance(role, RoleDocument) and role.user_place:
         return {USER_LOCATION: role.user_place}
     return {}
+
+
+def unconfirmed_users_label(users: Iterable[str]) -> dict[str, str]:
+    """Return the label that names the users who may still log in, although their lease is gone."""
+    return {UNCONFIRMED_USERS: json.dumps(list(users))}
+
+
+def read_unconfirmed_users(labels: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the users in that label; none if it is missing or damaged."""
+    if UNCONFIRMED_USERS not in labels:
+        return ()
+    try:
+        users = json.loads(labels[UNCONFIRMED_USERS])
+    except ValueError:
+        return ()
+    return tuple(map(str, users)) if isinstance(users, list) else ()

@@ -148,11 +148,13 @@ class StaticRole:
         scheduled: The next run of its ``rotation_schedule``, seconds since the epoch on this
             machine's clock; None without a schedule. Unlike a period, a schedule is not postponed
             by a rotation.
+        user: Its ``username``; empty if the role was not read.
     """
 
     rotated: str
     period: float
     scheduled: float | None = None
+    user: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,9 +79,24 @@ class ActionLog:
         """Log the outcome of an action. The bridge's own bookkeeping is logged at debug level."""
         action = outcome.action
         for subject in subjects_of(action, self._instance, self._view):
-            self._log_outcome(outcome, self._log.bind(reason=str(action.reason), **subject.fields))
+            log = self._log.bind(reason=str(action.reason), **subject.fields)
+            if outcome.result == Result.DONE and isinstance(action, TendGeneration):
+                if action.step == CredentialStep.REVOKE:
+                    # Vault has only queued it, and the database may yet refuse.
+                    message = f"Vault is asked to revoke its lease: {action.why}"
+                    log.info(Event.RETIRING, message=message)
+                    continue
+                self._log_confirmed_revocation(action, log)
+            self._log_outcome(outcome, log)
 
     tell = log_action  # released name
+
+    def _log_confirmed_revocation(self, action: TendGeneration, log: Log) -> None:
+        """Log that a retired lease is revoked; its custody token is released only after that."""
+        version = self._view.version_by_id.get(action.secret_id) if self._view else None
+        is_retired = bool(version and version.leased and version.leased.retiring)
+        if is_retired and action.step == CredentialStep.RELEASE:
+            log.info(Event.LEASE_REVOKED, message="Vault no longer has its lease")
 
     @staticmethod
     def _log_outcome(outcome: Outcome, log: Log) -> None:

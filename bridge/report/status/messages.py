@@ -47,6 +47,8 @@ class _Message:
     @property
     def may_have_next_steps(self) -> bool:
         """Whether the secret's next steps may be printed below this message."""
+        if self.reason == Reason.REVOCATION_FAILED and self.secret.unrevoked:
+            return True  # neither a pending request nor a rollout locks that user
         if Reason.WISHED in (self.secret.reason, self.secret.cause):
             return False  # the step might repeat the pending request
         if State.ROLLING in (self.state, self.secret.state):

@@ -34,6 +34,7 @@ from bridge.report.status.table import (
     unchecked_credential_lines,
 )
 from bridge.report.terminal.rows import STYLE_BY_STATE, abbreviated_list, print_table, print_wrapped
+from bridge.report.unconfirmed_users import unconfirmed_users_lines
 
 _MAPPING_ORIGINS = {
     AskedBy.FILE: "the configuration",
@@ -86,6 +87,7 @@ def print_secret_details(
     details = list(detail_lines(condition, holds))
     for line in (
         *details,
+        *unconfirmed_users_lines(condition),
         *unchecked_credential_lines([condition]),
         *do_not_revoke_warnings([condition]),
     ):

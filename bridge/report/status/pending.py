@@ -100,6 +100,8 @@ def _with_pending_request(
         and leader
     ):
         return condition  # its message says what the request waits for
+    if condition.reason == Reason.SHARED_USER:  # its steps are what the request waits for
+        return replace(condition, message=f"{condition.message}. {request.text} is asked for")
     who = "no bridge runs: `vault-bridge sync`"
     if leader or obstacle:
         who = f"the bridge on {leader}" if leader else who

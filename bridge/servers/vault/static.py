@@ -55,7 +55,10 @@ class StaticRoleClient:
         try:
             scheduled = self._next_scheduled_rotation(source, role, data, retry=patient)
             return StaticRole(
-                _last_rotation_time(data), float(data.get("rotation_period") or 0), scheduled
+                _last_rotation_time(data),
+                float(data.get("rotation_period") or 0),
+                scheduled,
+                user=str(data.get("username") or ""),
             )
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None

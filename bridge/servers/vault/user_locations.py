@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.model.stored.user_location import UserLocation
+from bridge.model.text.statements import may_revocation_leave_user
 
 _MONGODB_DEFAULT = "admin"
 
@@ -18,7 +19,7 @@ def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | N
         return None
     creation = _parse_first_statement_as_json(role.get("creation_statements"))
     if not _is_mongodb_creation_statement(creation):
-        return UserLocation(connection)
+        return UserLocation(connection, may_keep_users=may_revocation_leave_user(role))
     revocation = _parse_first_statement_as_json(role.get("revocation_statements"))
     return UserLocation(
         connection,

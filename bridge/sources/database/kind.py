@@ -13,6 +13,7 @@ from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.stored.user_location import UserLocation
+from bridge.model.text.statements import may_revocation_leave_user, statements_as_sql_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
@@ -21,13 +22,13 @@ from bridge.sources.checks import (
     TERMINATE_CONNECTIONS_SQL,
     check_username_and_password,
     rounded_up_duration,
-    statements_as_sql_text,
     statements_close_connections,
 )
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.database.statements import (
     check_mongodb_revocation_database,
     check_mysql_role_keeps_definers,
+    finding_for_revocation_that_keeps_users,
 )
 from bridge.sources.kind import config_keys_of
 from bridge.sources.lease_limits import (
@@ -127,7 +128,6 @@ _MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
 _POSTGRESQL = re.compile(
     r'CREATE\s+(ROLE|USER)\s+"?\{\{[^;]*(PASSWORD\s+\'|\sLOGIN\s*;)', re.IGNORECASE
 )
-_DISABLES_USER = re.compile(r"\b(DROP\s+USER|ACCOUNT\s+LOCK|CALL|EXECUTE)\b", re.IGNORECASE)
 _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
 """An ACL rule of Redis or Valkey."""
 
@@ -144,13 +144,8 @@ def check_revocation_statements(
     revocation = statements_as_sql_text(role.get("revocation_statements")).strip()
     if _MYSQL.search(creation):
         yield from check_mysql_role_keeps_definers(source, creation, revocation, where)
-    # A role's statements replace Vault's default ones, and a MySQL user never expires by itself.
-    if _MYSQL.search(creation) and revocation and not _DISABLES_USER.search(revocation):
-        message = (
-            f"revoking a lease of {source} does not drop its user, which may still log in: begin"
-            " the role's `revocation_statements` with `DROP USER`"
-        )
-        yield Finding(Level.WARNING, where, message)
+    if may_revocation_leave_user(role):
+        yield finding_for_revocation_that_keeps_users(source, where)
 
     if statements_close_connections(role.get("revocation_statements")):
         return

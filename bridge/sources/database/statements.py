@@ -31,6 +31,17 @@ def check_mongodb_revocation_database(
         yield Finding(Level.WARNING, where, message)
 
 
+def finding_for_revocation_that_keeps_users(source: Source, where: str) -> Finding:
+    """Return the warning about a role whose revocation neither drops nor locks its users."""
+    # PostgreSQL refuses to drop a user who has rights, so the remedy there is the lock.
+    message = (
+        f"revoking a lease of {source} does not drop its user or lock it, so it may still log in:"
+        ' begin the role\'s `revocation_statements` with `ALTER ROLE "{{name}}" NOLOGIN;`'
+        " (PostgreSQL) or `DROP USER` (others), and lock the users of earlier leases by hand"
+    )
+    return Finding(Level.WARNING, where, message)
+
+
 def check_mysql_role_keeps_definers(
     source: Source, creation: str, revocation: str, where: str
 ) -> Iterator[Finding]:

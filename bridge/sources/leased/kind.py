@@ -20,7 +20,10 @@ from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import check_role_ttls
-from bridge.sources.database.statements import check_mongodb_revocation_database
+from bridge.sources.database.statements import (
+    check_mongodb_revocation_database,
+    finding_for_revocation_that_keeps_users,
+)
 from bridge.sources.kind import NewCredential, config_keys_of
 from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
 from bridge.sources.leased.source import LeasedPath, digest_of_request_parameters
@@ -163,9 +166,10 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         unknown = "whether it accepts the request and has the fields that are used"
         if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
             yield from check_role_ttls(source, seen, desired)
-            yield from check_mongodb_revocation_database(
-                source, UserLocation.read(seen.user_place), where
-            )
+            location = UserLocation.read(seen.user_place)
+            yield from check_mongodb_revocation_database(source, location, where)
+            if location and location.may_keep_users:
+                yield finding_for_revocation_that_keeps_users(source, where)
         else:
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"

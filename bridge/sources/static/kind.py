@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 
+from bridge.decide.credentials.shared_user import hold_for_static_roles_of_one_user
 from bridge.errors import Exit, VaultError, VaultUnreachable
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath, strip_outer_slashes
+from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
@@ -209,6 +211,10 @@ def check_static_roles(
                 " logins fail until each task is replaced; name a second static role"
             )
             yield Finding(Level.WARNING, where, message)
+            continue
+        if hold := hold_for_static_roles_of_one_user(secret.name, source, document):
+            message = f"{hold.message}. To do: {format_steps(hold.steps, secret.name)}"
+            yield Finding(Level.ERROR, where, message, Exit.HELD)
             continue
         yield from _check_rotation_schedules(document, where, timeout)
         for name, role in document.roles.items():

@@ -99,6 +99,8 @@ class FakeLeases:
         leases, tokens: The existing ones, by id and by accessor.
         history: All leases that ever were, by id.
         passwords: Passwords for the next users, taken from the end; else they are generated.
+        reported_user: The ``username`` in every new credential, if not one of its own.
+        shows_overdue_ttl: Whether a lease that waits for its revocation has a negative TTL.
         count: The number of writes, by description.
     """
 
@@ -122,6 +124,8 @@ class FakeLeases:
         self.tokens: dict[str, Token] = {}
         self.history: dict[str, Lease] = {}
         self.passwords: list[str] = []
+        self.reported_user: str | None = None
+        self.shows_overdue_ttl = False
         self.users: dict[str, str] = {}
         self.count: dict[str, int] = {}
 
@@ -168,7 +172,14 @@ class FakeLeases:
             return None
         now = self._clock()
         renewed = text_of(entry.renewed) if entry.renewed is not None else None
-        return {**entry.text(now), "id": lease, "last_renewal": renewed, "renewable": True}
+        overdue = {"ttl": int(entry.ends - now)} if self.shows_overdue_ttl else {}
+        return {
+            **entry.text(now),
+            **overdue,
+            "id": lease,
+            "last_renewal": renewed,
+            "renewable": True,
+        }
 
     def renew(self, lease: str, *, user: str = "") -> None:
         self.write("renew lease", lambda: self._renew(lease, None, user))
@@ -336,7 +347,7 @@ class FakeLeases:
         lease.longest = self._roles[role.role].max_ttl
         self.history[lease.id] = lease
         self.users[username] = self.passwords.pop() if self.passwords else f"password-{number}"
-        fields = {"username": username, "password": self.users[username]}
+        fields = {"username": self.reported_user or username, "password": self.users[username]}
         return IssuedCredential(lease.id, token.accessor, fields, text_of(now), ttl=int(ends - now))
 
     def _renew(self, lease_id: str, increment: float | None, user: str = "") -> None:

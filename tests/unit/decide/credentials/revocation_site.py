@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.errors import Exit
@@ -102,3 +104,23 @@ class Site(Bench):
         assert not self.first_users & self.users()
         assert not self.look().refusals
         assert Reason.REVOCATION_FAILED not in {hold.reason for hold in self.plan.holds}
+
+
+def request_rotation(site, *, at_once=False, first=False):
+    site.operator.rotate("db", "", at_once=at_once, first=first)
+
+
+def _move_to_another_role(site):
+    site.vault.leases.set_role("other", 36000.0, 1e6)
+    site.configure(replace(DB, source=DatabaseRole("", "db", "other")))
+
+
+ENDINGS = {
+    "rotate": request_rotation,
+    "now": lambda site: request_rotation(site, at_once=True),
+    "revoke-first": lambda site: request_rotation(site, at_once=True, first=True),
+    "another role": _move_to_another_role,
+    "revoked in Vault": lambda site: site.vault.leases.revoke_as_admin(
+        next(iter(site.vault.leases.leases))
+    ),
+}

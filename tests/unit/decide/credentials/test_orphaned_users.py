@@ -10,8 +10,7 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
 from bridge.model.stored.user_location import UserLocation
-from bridge.sources.database.source import DatabaseRole
-from tests.unit.decide.credentials.revocation_site import DB, Site
+from tests.unit.decide.credentials.revocation_site import DB, ENDINGS, Site, request_rotation
 
 RIGHT = UserLocation("old", "shop", "shop")
 WRONG_DATABASE = UserLocation("old", "shop", "admin")
@@ -21,26 +20,6 @@ MOVED = UserLocation("new", "shop", "shop")
 def _set_place(site, place):
     site.vault.leases.set_role("db", 36000.0, 1e6, user_place=place.write())
     site.settle()
-
-
-def _rotate(site, *, at_once=False, first=False):
-    site.operator.rotate("db", "", at_once=at_once, first=first)
-
-
-def _move_to_another_role(site):
-    site.vault.leases.set_role("other", 36000.0, 1e6)
-    site.configure(replace(DB, source=DatabaseRole("", "db", "other")))
-
-
-ENDINGS = {
-    "rotate": _rotate,
-    "now": lambda site: _rotate(site, at_once=True),
-    "revoke-first": lambda site: _rotate(site, at_once=True, first=True),
-    "another role": _move_to_another_role,
-    "revoked in Vault": lambda site: site.vault.leases.revoke_as_admin(
-        next(iter(site.vault.leases.leases))
-    ),
-}
 
 
 def _unended(site):
@@ -77,7 +56,7 @@ def test_a_user_that_stays_holds_up_no_rotation(place):
     _set_place(site, RIGHT)
     _set_place(site, place)
     for number in (2, 3, 4):
-        _rotate(site)
+        request_rotation(site)
         site.settle()
         assert _unended(site)[number].good
 
@@ -89,7 +68,7 @@ def test_tries_that_leave_users_behind_are_slowed(confirmed):
     if not confirmed:
         leases.forbidden.add("auth/token/revoke-accessor")
     site.configure(replace(DB, content=Content(format=Format.RAW, field="absent")))
-    _rotate(site)
+    request_rotation(site)
     site.settle()
     issued = leases.count["issue"]
     site.seconds_pass(320)
@@ -98,7 +77,7 @@ def test_tries_that_leave_users_behind_are_slowed(confirmed):
     if confirmed:
         return
 
-    _rotate(site)
+    request_rotation(site)
     site.seconds_pass(5)
     assert leases.count["issue"] == issued + 1
 
@@ -115,7 +94,7 @@ def test_a_failed_issue_prompts_one_renewal():
             raise VaultRefused(Reason.VAULT_REFUSED, "a creation statement is wrong")
 
     site.vault.leases.trouble = refuse_issues
-    _rotate(site)
+    request_rotation(site)
     site.settle()
     assert site.vault.leases.count["renew lease"] == 1
 
@@ -132,7 +111,7 @@ def test_after_a_failed_issue_only_a_renewal_moves_the_deadline(reason, renews):
             raise VaultRefused(reason, "the database refuses")
 
     leases.trouble = refuse
-    _rotate(site)
+    request_rotation(site)
     site.seconds_pass(1)  # the first try fails
     for _ in range(20):
         is_renewed = renews and "renew lease" in leases.count

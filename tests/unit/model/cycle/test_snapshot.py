@@ -37,7 +37,7 @@ PATHS: dict[Source, Document | Unreadable] = {
     DatabaseRole("", "db", "app"): RoleDocument(60.0, 3600.0),
     KvPrefix("", "kv", "apps"): PathList(("a", "b/c"), ("b/d/",), 3),
     KvPrefix("", "kv", ""): PathList(()),
-    StaticRoles("", "db", ("a", "b")): StaticDocument({"a": StaticRole("x", 9.0)}),
+    StaticRoles("", "db", ("a", "b")): StaticDocument({"a": StaticRole("x", 9.0, user="u")}),
 }
 LIFE = Life(started=1.0, ends=2.0, granted=1.0, renewed=True, failed="no", foreign=True)
 VIEW = VaultView(
