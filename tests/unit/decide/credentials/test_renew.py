@@ -437,7 +437,9 @@ def test_lease_that_vault_cannot_revoke_is_reported_and_not_retried(
     plan = retiring(seen(lease))
     assert not lease_steps(plan)
     assert Reason.REVOCATION_FAILED in {hold.reason for hold in plan.holds}
-    assert plan.finished == (not goes_on)
+    (record,) = actions_of(plan, Annotate)
+    secrets = [generation_secret(1, labels={**RETIRED, **record.put}), generation_secret(2)]
+    assert plan_for(secrets, [ON_TWO], {"db_v1": seen(lease)}).finished == (not goes_on)
 
 
 def test_generation_is_not_marked_ended_without_vaults_answer() -> None:
