@@ -10,6 +10,7 @@ from urllib.parse import unquote, urlsplit
 import pytest
 
 from bridge.model.text.times import parse_seconds
+from bridge.observe.vault.pace import LOOKUP_PERIOD
 from tests.docs.pages import blocks, for_a_test, sections, steps
 from tests.docs.stack_site import DATABASE, site  # noqa: F401 - a fixture
 from tests.support.inbox import WebInbox
@@ -24,6 +25,8 @@ PAGER = (
     " events: [failed, lease_danger, recovered]}]"
 )
 MAX_TTL = 720 * 3600
+ONE_POLL = LOOKUP_PERIOD + 5
+"""Seconds until the next lookup of leases, with time to confirm the loss and write the status."""
 
 
 def add_pager(installation):
@@ -89,6 +92,6 @@ def test_a_seal_and_a_removed_entry_are_announced_before_logins_fail(site):  # n
     sh("vault lease revoke -sync -prefix database/creds/shop")
     dsn = urlsplit(installation.file("shop_dsn"))
     assert installation.postgres.login_error(dsn.username, unquote(dsn.password), database="shop")
-    eventually(lambda: "no longer valid" in status(installation, 3)["message"], seconds=300)
-    # `status` has asked Vault itself. `list` shows what the bridge found at its last poll.
-    eventually(lambda: "no longer valid" in sh("vault-bridge list", 3))
+    # `list` shows what the bridge found at its last poll, so `status` knows it by then.
+    eventually(lambda: "no longer valid" in sh("vault-bridge list", 3), seconds=ONE_POLL)
+    assert "no longer valid" in status(installation, 3)["message"]
