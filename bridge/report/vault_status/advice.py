@@ -13,6 +13,7 @@ from bridge import encode
 from bridge.decide.commands.vault_requests import FIELDS_BY_COMMAND
 from bridge.decide.status.advice import (
     advice_for_unchecked_credential,
+    advice_for_unconfirmed_users,
     advice_steps_for,
     join_advice_steps,
 )
@@ -150,7 +151,9 @@ class VaultUserAdviser:
             warning_steps = steps if is_warned else ()
             return self.advice_from_steps(join_advice_steps((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
-            return self.advice_from_steps(advice_for_unchecked_credential(condition), None)
+            doubts = advice_for_unconfirmed_users(condition)
+            unchecked = advice_for_unchecked_credential(condition)
+            return self.advice_from_steps(join_advice_steps((doubts, unchecked)), None)
         return self.advice_from_steps(steps, cause)
 
     def advice_from_steps(self, steps: Steps, cause: Reason | None = None) -> Advice:

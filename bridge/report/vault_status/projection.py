@@ -559,8 +559,9 @@ class _SecretStatusBuilder:
         failure = self._failure_summary(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
         is_issuing = self.source.leased and is_due
+        is_known_invalid = status.lost and not condition.may_lost_credential_work
         summary = wording.secret_summary(
-            status,
+            replace(status, lost=is_known_invalid),
             failure,
             reason,
             self._names_of(swarm.secret_ids_of_live_tasks),

@@ -561,6 +561,8 @@ def _superseded_version_verdict(
 def _complete_rotation_verdict(
     goal: WaitGoal, status: SecretStatus, *, changed: bool
 ) -> WaitVerdict:
+    if Reason.SHARED_USER in (status.reason, status.cause):
+        return _verdict_from_status(WaitResult.HELD, status)  # the password in use may not work
     if not goal.until_unused:
         return WaitVerdict(WaitResult.DONE, status.summary, status.to_do, steps=status.steps)
     former = _former_value_state(goal, status)

@@ -9,6 +9,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.version_name import VersionName
 from bridge.report.terminal.rows import abbreviated_list
+from bridge.report.unconfirmed_users import unconfirmed_users_warning
 from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
 from bridge.report.vault_status.explanation import (
@@ -41,6 +42,7 @@ _ALTHOUGH_IN_USE = {
     Reason.CREDENTIAL_ENDED: "it has expired or was revoked",
     Reason.LEASE_VANISHED: "somebody has revoked it",
     Reason.REVOCATION_FAILED: "a former credential could not be revoked",
+    Reason.SHARED_USER: "its credentials share one database user",
     Reason.NO_WAY_BACK: "it is set aside, with no version to go back to",
     Reason.VERSION_DELETED: "it is deleted in Vault",
     Reason.VERSION_DESTROYED: "it is destroyed in Vault",
@@ -174,6 +176,8 @@ def credential_warnings_suffix(condition: Condition) -> str:
             text += f"; the user {credential.user} of v{credential.version} may still log in"
         else:
             text += f"; the credential of v{credential.version} may still be valid"
+    if warning := unconfirmed_users_warning(condition):
+        text += f"; {warning}"
     return f"{text}; {condition.unchecked.message}" if condition.unchecked else text
 
 
