@@ -18,6 +18,7 @@ from bridge.decide.services.progress import (
     candidate_version_ids,
     progress_of,
 )
+from bridge.decide.services.start_times import task_start_delays
 from bridge.decide.services.trials import times_on_aliased_versions
 from bridge.decide.services.workers import worker_exits_of
 from bridge.decide.versions.choose import first_read_of_missing_secret
@@ -90,6 +91,7 @@ def next_memory(
         dates=memory.event_times(events, now),
         met=_when_swarm_objects_were_first_seen(context),
         trials=times_on_aliased_versions(context),
+        start_delays=task_start_delays(context),
     )
 
 
