@@ -74,7 +74,7 @@ def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
     lab.vault.put(f"{pki}/issuer/signer", issuer_name="signer", manual_chain=["self", "first"])
     write_role(lab, pki, "web", issuer_ref="signer")
     lab.service("web", replicas=1)
-    lab.issued("leaf", {}, pki=pki_section(pki), template="{{ certificate }}{{ private_key }}")
+    lab.issued("leaf", {}, pki=pki_section(pki), template="{{ certificate }}\n{{ private_key }}")
     serve(lab, pki)
     if not may_read_issuers:
         lab.vault.policy(lab.name("policy"), lab.cli("policy").replace("/issuer/*", "/unused"))
