@@ -13,6 +13,14 @@ from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
 
+FIELDS_VARIABLE = "fields"
+"""The template variable that holds all fields."""
+
+
+def field_expression(name: str) -> str:
+    """Return the template expression that accesses a field, whatever its name."""
+    return f"{FIELDS_VARIABLE}[{json.dumps(name, ensure_ascii=False)}]"
+
 
 def string_field_value(fields: Mapping[str, Any], name: str) -> str:
     """Return the value of a string field.

@@ -1,4 +1,4 @@
-"""Detects templates that jinja2 would misread: field names like ``db-password``, or Agent syntax.
+"""Detects templates that jinja2 would misread: field names like ``db-password``.
 
 KV v2 allows any string as a field name, but a jinja2 name has only letters, digits and ``_``.
 ``fields["db-password"]`` works for every field, so the error messages suggest that form.
@@ -6,7 +6,6 @@ KV v2 allows any string as a field name, but a jinja2 name has only letters, dig
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
@@ -14,18 +13,13 @@ from dataclasses import dataclass
 
 import jinja2
 
-FIELDS_VARIABLE = "fields"
-"""The template variable that holds all fields."""
+from bridge.model.content.agent_templates import advice_for_vault_agent_template
+from bridge.model.content.fields import FIELDS_VARIABLE, field_expression
 
 _EXPRESSION_TOKENS = frozenset({"name", "integer", "float", "operator"})
 _NAME_RUN = re.compile(r"[^\W\d]\w*(?:[./-]\w+)*")
 _PART = re.compile(r"([./-]?)(\w+)")
 _OPERATIONS = {"-": "a difference", "/": "a quotient"}
-
-
-def field_expression(name: str) -> str:
-    """Return the template expression that accesses a field, whatever its name."""
-    return f"{FIELDS_VARIABLE}[{json.dumps(name, ensure_ascii=False)}]"
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,38 +88,6 @@ def field_that_jinja_misreads(
     texts = (spelling.text for spelling in _possible_field_names(environment, template))
     return next(
         (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""
-    )
-
-
-_CALL = re.compile(r"(?:\{\{-?|\bwith|\brange|:=|\()\s*(?:secrets?|pkiCert)\s+[\"`($]")
-_PATH = re.compile(r"\bsecret\s+[\"`]/?([\w.-]+)/(data/|creds/|static-creds/)?([\w./-]+)[\"`?]")
-_FIELD = re.compile(r"\.Data(?:\.data)?+(?:\.(\w+)|\s+\"([\w.-]+)\")")
-
-
-def advice_for_vault_agent_template(template: str) -> str:
-    """Return advice for converting a Vault Agent template; empty for any other syntax.
-
-    Call this for a template that jinja2 cannot parse. The advice quotes only the path and field
-    names.
-    """
-    fields = dict.fromkeys(plain or quoted for plain, quoted in _FIELD.findall(template))
-    paths = list(dict.fromkeys(_PATH.findall(template)))
-    if not (fields or _CALL.search(template)):
-        return ""
-    mount, kind, rest = paths[0] if paths else ("secret", "", "PATH")
-    source = {
-        "creds/": f"database: {{mount: {mount}, role: {rest}}}",
-        "static-creds/": f"static: {{mount: {mount}, roles: [{rest}]}}",
-    }.get(kind, f"kv: {{mount: {mount}, path: {rest}}}")
-    names = (
-        name if name.isidentifier() else field_expression(name) for name in fields or ["password"]
-    )
-    expressions = ", ".join(f"`{{{{ {name} }}}}`" for name in names)
-    return (
-        f"this is Vault Agent's syntax, and the bridge takes Jinja2: put `{source}` beside"
-        " `template`, leave out `with secret` and its `end`, and write the fields as"
-        f" {expressions}; `base64Encode`, `base64Decode` and `toJSON` are `b64encode`, `b64decode`"
-        " and `tojson`" + ("; each path needs a secret of its own" if len(paths) > 1 else "")
     )
 
 

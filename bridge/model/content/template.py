@@ -18,12 +18,11 @@ import jinja2.meta
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
+from bridge.model.content.agent_templates import advice_for_vault_agent_template
 from bridge.model.content.costs import OverBudget
-from bridge.model.content.fields import from_base64
+from bridge.model.content.fields import FIELDS_VARIABLE, field_expression, from_base64
+from bridge.model.content.markup import FILTERS_WITHOUT_MARKUP
 from bridge.model.content.misread import (
-    FIELDS_VARIABLE,
-    advice_for_vault_agent_template,
-    field_expression,
     field_that_jinja_misreads,
     misparsed_name_error,
 )
@@ -90,7 +89,12 @@ def _b64decode(value: object) -> str:
 @cache
 def _jinja_environment() -> Sandbox:
     environment = Sandbox(
-        {"urlencode": _urlencode, "b64encode": _b64encode, "b64decode": _b64decode},
+        {
+            **FILTERS_WITHOUT_MARKUP,
+            "urlencode": _urlencode,
+            "b64encode": _b64encode,
+            "b64decode": _b64decode,
+        },
         undefined=jinja2.StrictUndefined,
         autoescape=False,
         keep_trailing_newline=True,
