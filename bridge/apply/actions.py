@@ -9,6 +9,7 @@ action begins after 10 s.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
@@ -25,9 +26,9 @@ from bridge.apply.contents import (
     labels_naming_equal_secrets,
     stored_files,
 )
+from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
-from bridge.apply.new_flaws import new_flaws
 from bridge.apply.removal import SecretRemover
 from bridge.apply.replaced_versions import versions_replaced_by
 from bridge.apply.unchanged_since import version_that_introduced_content
@@ -49,7 +50,8 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.content.flaws import describe_flaws, flaw_warning, flaws_of
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import (
     Action,
@@ -79,7 +81,6 @@ from bridge.model.versions.labels import (
     CONTENT,
     CONTENT_ORIGIN,
     FILE,
-    FLAWS,
     REMADE,
     REPLACES,
     SAME_BUT_FOR_NEWLINE,
@@ -138,6 +139,7 @@ class Applier:
         clock: Monotonic seconds.
         writes: Continues slow Vault writes in the background. A later call of ``apply`` returns
             their outcomes.
+        secrets: The configured secrets. Those with one source are checked for damage together.
     """
 
     def __init__(
@@ -153,7 +155,9 @@ class Applier:
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
         rechecks: PeriodicLoginChecks | None = None,
+        secrets: Iterable[DesiredSecret] = (),
     ) -> None:
+        self._secrets_by_source = group_by_key((secret.source, secret) for secret in secrets)
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
         self._copies = SwarmWithLabelCopies(swarm, instance)
@@ -336,16 +340,31 @@ class Applier:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
             raise
-        flaws = list(flaws_of(fields, action.content, data))
+        of_source = self._secrets_by_source.get(identity.source, ())
+        others = {
+            secret.name: secret.content for secret in of_source if secret.name != action.secret
+        }
+        version = RenderedVersion(
+            fields=fields, content=action.content, files=data, other_contents=others
+        )
         comparer = ContentComparer(self._swarm, data)
         read = version_reader(self._vault)
-        if damage := new_flaws(flaws, fields, action.predecessors, read, comparer.has_same_bytes):
-            return self._outcome_for_refused_content(
-                action, Reason.CONTENT_DAMAGED, describe_flaws(damage)
-            )
-        labels = {**action.labels, **lease_labels}
-        if warning := flaw_warning(flaws):
-            labels[FLAWS] = warning
+        damage = assess_damage(
+            version,
+            action.predecessors,
+            read,
+            comparer.has_same_bytes,
+            now=time.time(),
+            is_approved=action.preceding is not None and not action.predecessors,
+        )
+        if damage.held:
+            message = describe_flaws(damage.held)
+            return self._outcome_for_refused_content(action, Reason.CONTENT_DAMAGED, message)
+        is_resync = action.reason == Reason.CONTENT_CHANGED
+        if is_resync and (broken := broken_by_template(damage.flaws, fields)):
+            message = describe_flaws(broken)
+            return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
+        labels = {**action.labels, **lease_labels, **damage.labels}
         return self._create_secrets_with_history_labels(action, data, labels, comparer, read)
 
     def _create_secrets_with_history_labels(

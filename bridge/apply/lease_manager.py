@@ -20,12 +20,14 @@ unchecked, since waiting would cause an outage.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
 from bridge.apply.aliases import IssuedCredentialValues
-from bridge.apply.contents import create_version_secrets
+from bridge.apply.contents import FileContents, create_version_secrets
+from bridge.apply.damage import Damage, RenderedVersion, broken_by_template, is_template_in_use
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -37,6 +39,7 @@ from bridge.errors import (
     VaultError,
     VaultRefused,
 )
+from bridge.model.content.flaws import DamageSign, describe_flaws
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
@@ -166,6 +169,9 @@ class LeaseManager:
         generations = view.versions_of(self._instance, action.secret)
         if any(version.identity.version >= action.version for version in generations):
             return Outcome(action, Result.MOVED, "there is a newer generation already")
+        is_new_template = not is_template_in_use(action.content, generations)
+        if is_new_template and (fault := kind_of(action.source).template_fault(action.content)):
+            raise VaultRefused(Reason.TEMPLATE_FAILED, f"{fault}, so nothing was issued")
         # A single static role may be rotated while this secret's services use it, since they are
         # rolled next, but not while any other service does.
         own_ids = {version.id for version in generations if action.source.is_renewed_by_vault}
@@ -281,6 +287,7 @@ class LeaseManager:
             data = render_files(credential.fields, action.content, credential.files)
         except ContentRefused as error:
             raise VaultRefused(error.reason, error.message) from None
+        labels |= self._judge_files(action, credential, data).labels
         if refusal := _try_login_and_return_refusal(action, credential):
             labels[quarantine_label_name()] = Quarantine(
                 QuarantineCause.FAILURE, credential.created, refusal
@@ -297,6 +304,26 @@ class LeaseManager:
             # Another bridge, or an earlier attempt of ours, created it with its own custody token.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
         return Outcome(action, Result.DONE, set_aside=refusal or "", created=created)
+
+    def _judge_files(
+        self, action: MintGeneration, credential: NewCredential, data: FileContents
+    ) -> Damage:
+        """Return the damage to a new credential's files; raise ``VaultRefused`` if it is held.
+
+        Only a new template can be refused, only in favour of a sound generation, and only if a
+        lease lets the bridge revoke what it has just issued. Anything else gets a warning.
+        """
+        version = RenderedVersion(fields=credential.fields, content=action.content, files=data)
+        flaws = version.certificate_flaws(time.time())
+        broken = broken_by_template(flaws, credential.fields)
+        if broken and action.source.has_lease and not action.is_urgent:
+            generations = self._read_swarm().versions_of(self._instance, action.secret)
+            has_sound_one = any(generation.flaws is None for generation in generations)
+            if has_sound_one and not is_template_in_use(action.content, generations):
+                raise VaultRefused(Reason.TEMPLATE_FAILED, describe_flaws(broken))
+        # A template that indents a block, or escapes its lines, does so on purpose.
+        flaws = [flaw for flaw in flaws if flaw.sign != DamageSign.REFORMATTED]
+        return Damage(flaws=flaws, is_warned_of=True)
 
     # --- existing generations ---------------------------------------------------------------------
 

@@ -39,12 +39,13 @@ def new_flaws(
             if not (f.file in stored and has_same_bytes(stored[f.file], f.file))
         ]
         if remaining:
-            former = _read_kv_fields(version, read)
+            former = read_kv_fields(version, read)
             remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
 
 
-def _read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
+def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
+    """Return an earlier version's fields; None if Vault cannot supply them."""
     if version.identity.is_hand_made or version.identity.source.leased:
         return None
     try:

@@ -19,6 +19,7 @@ from bridge.check.outputs import (
 )
 from bridge.check.requests import check_access_to_requests_in_vault
 from bridge.check.swarm import check_swarm
+from bridge.check.templates import check_templates
 from bridge.check.vault import check_vault
 from bridge.check.windows import check_windows
 from bridge.model.configuration.desired import Desired
@@ -49,6 +50,7 @@ def check(
         closing(Vault.for_command(settings.vault)) as vault,
         closing(Swarm(settings.docker)) as swarm,
     ):
+        yield from check_templates(swarm, desired, now)
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:

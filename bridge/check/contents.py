@@ -12,6 +12,7 @@ from typing import Any
 
 from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.damage import DamageCheck
+from bridge.check.templates import check_for_unfilled_placeholders
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
@@ -144,6 +145,7 @@ def _check_field_names_of_version(
     if outline is None:
         return
     for where, secret in secrets.items():
+        yield from check_for_unfilled_placeholders(where, secret.content, outline.keys())
         lease = secret.content.lease
         try:
             for key in (lease.id_field, lease.accessor_field) if lease else ():
@@ -195,7 +197,9 @@ def _check_value(
             yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
         else:
             message = f"the content of version {identity.version} of {source} was read, and fits"
-            flawed = damage.finding(where, secret, identity, content, files)
+            others = {s.name: s.content for s in secrets.values() if s is not secret}
+            flawed = damage.finding(where, secret, identity, content, files, others)
+            yield from check_for_unfilled_placeholders(where, secret.content, content.keys())
             yield flawed or Finding(Level.OK, where, message)
 
 

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
 from bridge.apply.contents import ContentComparer, FileContents
-from bridge.apply.new_flaws import new_flaws
+from bridge.apply.damage import RenderedVersion, assess_damage
 from bridge.apply.version_reader import version_reader
 from bridge.check.causes import cause_key_for_refused_content
 from bridge.decide.versions.damaged import reference_versions_for_damage_check
 from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.content.flaws import describe_flaws, flaw_warning, flaws_of
+from bridge.model.configuration.desired import Content, DesiredSecret
+from bridge.model.content.certificates import has_pem
+from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning, flaws_of
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Identity
@@ -25,12 +26,13 @@ from bridge.servers.vault import Vault
 
 
 class DamageCheck:
-    """Judges values as the bridge does. It reads the swarm once, and only if one has a flaw."""
+    """Judges values as the bridge does. It reads the swarm once, and only if a value needs it."""
 
     def __init__(self, vault: Vault, swarm: Swarm, instance: str, now: float) -> None:
         self._vault = vault
         self._swarm = swarm
         self._instance = instance
+        self._now = now
         self._read_swarm = cache(partial(read_swarm_view, swarm, instance, now))
 
     def finding(
@@ -40,18 +42,27 @@ class DamageCheck:
         identity: Identity,
         fields: Mapping[str, object],
         files: FileContents,
+        other_contents: Mapping[str, Content] | None = None,
     ) -> Finding | None:
-        """Return the finding on a version's flaws; None if it has none worth a word."""
-        flaws = list(flaws_of(fields, secret.content, files))
-        if not flaws:
+        """Return the finding on a version's flaws; None if it has none worth a word.
+
+        Args:
+            other_contents: The content rules of the other secrets with this source, by name.
+        """
+        version = RenderedVersion(
+            fields=fields, content=secret.content, files=files, other_contents=other_contents or {}
+        )
+        flaws = [*flaws_of(fields, secret.content, files), *version.certificate_flaws(self._now)]
+        if not (flaws or has_pem(files)):
             return None
-        damage = []
+        damage: Sequence[Flaw] = ()
         with suppress(SwarmError, VaultError):  # other checks report these
             view = self._read_swarm()
             versions = view.versions_of(self._instance, secret.name)
             earlier = reference_versions_for_damage_check(secret.name, identity, versions, view)
             holds = ContentComparer(self._swarm, files).has_same_bytes
-            damage = new_flaws(flaws, fields, earlier, version_reader(self._vault), holds)
+            read = version_reader(self._vault)
+            damage = assess_damage(version, earlier, read, holds, now=self._now).held
 
         reason = Reason.CONTENT_DAMAGED
         subject = f"{reason}: version {identity.version} of {identity.source}"

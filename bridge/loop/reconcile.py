@@ -130,6 +130,7 @@ class Reconciler:
             wiring.vault,
             CacheInvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
             instance=self._desired.instance,
+            secrets=self._desired.secrets,
             look=self._observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.renew_before_irreversible_write,
             whole=wiring.cancellation.with_grace_period,

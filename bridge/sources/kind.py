@@ -42,7 +42,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 from bridge.keys.base import Model
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding
@@ -237,6 +237,14 @@ class Kind(ABC, Generic[S, M]):
             meta: Metadata of the custody token.
         """
         raise NotImplementedError
+
+    def template_fault(self, content: Content) -> str | None:
+        """Return why no credential could be made into these files; None if no cause is known.
+
+        This needs no server, so a broken template is found without issuing anything.
+        """
+        del content
+        return None
 
     def rotation(
         self, vault: Vault, source: S, leased: Leased, created: str, in_use: InUse

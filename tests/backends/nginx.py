@@ -4,9 +4,14 @@ from __future__ import annotations
 
 import socket
 import ssl
+from pathlib import Path
 
-from tests.support.holders import Holders, Task
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from tests.support.holders import GATE, Holders, Task
 from tests.support.processes import WAIT_TIMEOUT
+from tests.support.swarm import SLEEP
 
 NGINX = """\
 daemon off;
@@ -27,6 +32,27 @@ http {
 }
 """
 MACHINE = ("/usr", "/lib", "/lib64", "/etc/ld.so.cache", "/etc/passwd", "/etc/group")
+_HAS_FILES = "[ -e /run/secrets/cert ]"
+_START = f"if {_HAS_FILES}; then exec /usr/sbin/nginx -e stderr -c {GATE}/nginx.conf; fi; {SLEEP}"
+_HEALTH = {
+    "Test": ["CMD", "sh", "-c", f"! {_HAS_FILES} || [ -S /tmp/https ]"],
+    "Interval": 10**9,
+    "Retries": 300,
+}
+
+
+def start_nginx(lab, replicas: int) -> Holders:
+    """Create a service that runs nginx once it has the files ``cert`` and ``key``."""
+    mounts = [
+        {"Type": "bind", "Source": path, "Target": path, "ReadOnly": True}
+        for path in MACHINE
+        if Path(path).exists()
+    ]
+    holders = Holders(
+        lab, replicas, command=["sh", "-c", _START], Mounts=mounts, Healthcheck=_HEALTH
+    )
+    (holders.gate / "nginx.conf").write_text(NGINX)
+    return holders
 
 
 def _get(task: Task, context: ssl.SSLContext, name: str) -> None:
@@ -35,7 +61,8 @@ def _get(task: Task, context: ssl.SSLContext, name: str) -> None:
         plain.connect(str(task.folder.parents[1] / "tmp/https"))
         with context.wrap_socket(plain, server_hostname=name) as secure:
             served = secure.getpeercert(binary_form=True)
-            assert served == ssl.PEM_cert_to_DER_cert(task.files["cert"])
+            leaf = x509.load_pem_x509_certificate(task.files["cert"].encode())
+            assert served == leaf.public_bytes(Encoding.DER)
             secure.sendall(b"GET / HTTP/1.0\r\n\r\n")
             if not secure.recv(100).startswith(b"HTTP/1.1 204"):
                 raise ConnectionError("no answer")

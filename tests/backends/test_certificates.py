@@ -3,27 +3,18 @@
 from __future__ import annotations
 
 import itertools
-from pathlib import Path
 
 import pytest
 
 from tests.backends.kinds import NAMES, certificates
-from tests.backends.nginx import MACHINE, NGINX, accepts
+from tests.backends.nginx import accepts, start_nginx
 from tests.backends.scene import Scene
 from tests.support.authority import Authority
-from tests.support.holders import GATE, Holders, Task
-from tests.support.swarm import SLEEP
+from tests.support.holders import Task
 
 pytestmark = pytest.mark.backends
 
 ROTATIONS = 10
-_HAS_FILES = "[ -e /run/secrets/cert ]"
-_START = f"if {_HAS_FILES}; then exec /usr/sbin/nginx -e stderr -c {GATE}/nginx.conf; fi; {SLEEP}"
-_HEALTH = {
-    "Test": ["CMD", "sh", "-c", f"! {_HAS_FILES} || [ -S /tmp/https ]"],
-    "Interval": 10**9,
-    "Retries": 300,
-}
 
 
 @pytest.fixture
@@ -34,13 +25,7 @@ def authority(lab) -> Authority:
 @pytest.fixture
 def scene(lab, require, authority, stage) -> Scene:
     require("nginx")
-    mounts = [
-        {"Type": "bind", "Source": path, "Target": path, "ReadOnly": True}
-        for path in MACHINE
-        if Path(path).exists()
-    ]
-    holders = Holders(lab, 2, command=["sh", "-c", _START], Mounts=mounts, Healthcheck=_HEALTH)
-    (holders.gate / "nginx.conf").write_text(NGINX)
+    holders = start_nginx(lab, 2)
     names = itertools.cycle(NAMES)
 
     def handshake(task: Task) -> bool | None:

@@ -11,6 +11,8 @@
         v
     payload.render -- trailing_newline -- 1 to 511,999 bytes -- Concealed
 
+``flaws`` and ``certificates`` then judge whether the files can work.
+
 Invalid content raises ``ContentRefused``, which names fields but quotes no value (I6). Nothing is
 repaired or guessed: a credential that two parsers read differently fails in production.
 """

@@ -2,7 +2,7 @@
 
 Vault stores text, so its client turns the invalid bytes of a binary file into U+FFFD. An unset
 shell variable leaves a lone newline, or nothing. Such a value may also be intended, so an operator
-can approve it.
+can approve it. ``certificates`` finds the signs in PEM files.
 """
 
 from __future__ import annotations
@@ -28,6 +28,21 @@ class DamageSign(Enum):
     REPLACED = "has U+FFFD in place of bytes that were not UTF-8"
     BLANK = "is only white space, as from an unset variable"
     EMPTY = "has become empty, as from an unset variable"
+    UNREADABLE = "has a PEM block that is cut off or cannot be read"
+    JOINED = "has a PEM block that begins on the last line of another (put a newline between them)"
+    SHARED_LINE = "has spaces or other text before a PEM block, or text after it, on the same line"
+    SPELLED_OUT = "has a PEM block in single characters, as from a loop or a `join` over a text"
+    REFORMATTED = "has a PEM block that is indented, or whose line breaks were changed"
+    MISMATCHED = "has a certificate that does not fit the private key beside it"
+    KEY_MISMATCHED = "has a private key that does not fit the certificate beside it"
+    EXPIRED = "has a certificate that has expired"
+    KEY_EXPIRED = "has the private key of a certificate that has expired"
+
+
+BROKEN_PEM = frozenset(
+    (DamageSign.UNREADABLE, DamageSign.JOINED, DamageSign.SHARED_LINE, DamageSign.SPELLED_OUT)
+)
+"""The signs that no template is meant to cause. One may well indent or escape a whole block."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

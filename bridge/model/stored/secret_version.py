@@ -61,6 +61,7 @@ from bridge.model.versions.labels import (
     UNCHANGED,
     UNCONFIRMED,
     UNUSED,
+    WARNED,
     label_names_by_service,
     origin_of,
     read_labels_with_prefix,
@@ -125,6 +126,7 @@ class SecretVersion:
             listed.
         dated: The content dates from its label, if it has one: see ``content_dates``.
         flaws: The signs of damage with which it was mirrored, as a message.
+        is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
@@ -172,6 +174,7 @@ class SecretVersion:
     alike: frozenset[str] = frozenset()
     dated: ContentDates | None = None
     flaws: str | None = None
+    is_warned_of: bool = False
     aliased: str = ""
     in_aliases: Mapping[str, StoredFile] = field(default_factory=lambda: _EMPTY_MAP)
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
@@ -851,6 +854,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
         flaws=labels.get(FLAWS),
+        is_warned_of=WARNED in labels,
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )

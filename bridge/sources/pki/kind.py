@@ -13,7 +13,7 @@ from pydantic import AfterValidator, Field
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Interval, Role, VaultPath
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Content, Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
@@ -143,6 +143,14 @@ class Pki(Kind[PkiRole, PkiSection]):
         del meta, in_use
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
         return PreparedCredential(issuing.prepare_certificate_issuing(vault, action, action.source))
+
+    def template_fault(self, content: Content) -> str | None:
+        """Try the templates on a made-up certificate."""
+        if all(rules.template is None for rules in content.by_file.values()):
+            return None
+        from bridge.sources.pki import templates  # noqa: PLC0415 - it imports cryptography
+
+        return templates.fault_with_sample_certificate(content)
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
         """Look up the certificate by its serial number."""

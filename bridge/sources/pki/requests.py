@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from bridge.errors import PARSE_ERRORS, VaultError, VaultRefused
+from bridge.model.content.ca_chain import CaChain
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
 from bridge.model.text.times import exact_timestamp, parse_seconds
@@ -117,7 +118,7 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
             error.reason, policy_refusal_message(source), hint=REWRITE_POLICY_HINT
         ) from None
     serial = str(data["serial_number"])
-    data["ca_chain"] = "\n".join(data.get("ca_chain") or [data["issuing_ca"]])
+    data["ca_chain"] = CaChain("\n".join(data.get("ca_chain") or [data["issuing_ca"]]))
 
     def let_go() -> None:
         if source.revoke:

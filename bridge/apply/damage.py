@@ -1,0 +1,175 @@
+"""Decides whether a new version's files are held as damaged, warned of, or sound.
+
+``new_flaws`` has the rule for damaged fields. Certificates have this one: a version is held only
+where the one in use passed that same test. So nothing is held that works in spite of a flaw.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from bridge.apply.contents import FileContents
+from bridge.apply.new_flaws import new_flaws, read_kv_fields
+from bridge.apply.version_reader import ReadVersion
+from bridge.errors import ContentRefused
+from bridge.model.configuration.desired import Content
+from bridge.model.content.certificates import certificate_flaws, has_pem
+from bridge.model.content.fields import fields_as_strings
+from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
+from bridge.model.content.payload import Concealed, render_files
+from bridge.model.stored.docker_secret import StoredFile
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.labels import FLAWS, WARNED
+
+Fields = Mapping[str, object]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Damage:
+    """The signs of damage in a version.
+
+    Attributes:
+        held: Those of ``flaws`` that hold the version.
+        is_warned_of: Whether the status warns of the version even if it is not the first.
+    """
+
+    flaws: Sequence[Flaw] = ()
+    held: Sequence[Flaw] = ()
+    is_warned_of: bool = False
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """The labels of a version that is mirrored with this damage."""
+        warning = flaw_warning(self.flaws)
+        if warning is None:
+            return {}
+        return {FLAWS: warning, WARNED: "true"} if self.is_warned_of else {FLAWS: warning}
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class RenderedVersion:
+    """A version in Vault with the files of one secret.
+
+    Attributes:
+        other_contents: The content rules of the other secrets with this source, by name. A
+            certificate and its key may be two secrets.
+    """
+
+    fields: Fields = field(repr=False)
+    content: Content
+    files: FileContents
+    other_contents: Mapping[str, Content] = field(default_factory=dict)
+
+    def certificate_flaws(self, now: float, former: RenderedVersion | None = None) -> list[Flaw]:
+        """Return the flaws of its certificates and keys; ``former`` is the version in use."""
+        files = _without_docker_templates(self.files, self.content)
+        if not has_pem(files):
+            return []
+        former_files = {**former.files, **former.files_of_others()} if former else None
+        return certificate_flaws(files, now, beside=self.files_of_others(), former=former_files)
+
+    def files_of_others(self) -> FileContents:
+        """Return the files that the other secrets make of this version."""
+        files: dict[str, Concealed] = {}
+        for name, content in self.other_contents.items():
+            with suppress(ContentRefused):  # that secret reports it
+                rendered = render_files(self.fields, content)
+                files |= {f"{name}/{file}": data for file, data in rendered.items()}
+        return files
+
+
+def _without_docker_templates(files: FileContents, content: Content) -> FileContents:
+    """Return the files that tasks get as they are. Docker completes the others for each task."""
+    if not content.template_driver:
+        return files
+    return {file: data for file, data in files.items() if b"{{" not in data.reveal()}
+
+
+def assess_damage(
+    version: RenderedVersion,
+    predecessors: Sequence[SecretVersion],
+    read: ReadVersion,
+    has_same_bytes: Callable[[StoredFile, str], bool],
+    *,
+    now: float,
+    is_approved: bool = False,
+) -> Damage:
+    """Return the damage in a KV version. Raises ``VaultError``.
+
+    Args:
+        predecessors: As ``reference_versions_for_damage_check`` gives them; the last is in use.
+    """
+    flaws = list(flaws_of(version.fields, version.content, version.files))
+    held = new_flaws(flaws, version.fields, predecessors, read, has_same_bytes)
+    if not has_pem(version.files):
+        return Damage(flaws=flaws, held=held)
+
+    in_use = predecessors[-1] if predecessors else None
+    former_fields = read_kv_fields(in_use, read) if in_use else None
+    if in_use is None or former_fields is None:
+        found = version.certificate_flaws(now)
+        is_warned_of = bool(found) and not is_approved
+        return Damage(flaws=flaws + found, held=held, is_warned_of=is_warned_of)
+
+    former = _rendered_as_in_use(version, in_use, former_fields)
+    found = version.certificate_flaws(now, former)
+    if former:
+        held += _not_in_former_files(found, former.certificate_flaws(now))
+    else:
+        # Its files are unknown, since its template was another. Its fields and its label remain.
+        known = _signs_in_fields(former_fields, now)
+        held += [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
+    was_approved = in_use.flaws is not None and not in_use.is_warned_of
+    # A program that has been reading reformatted PEM gives no cause for a warning.
+    is_serious = any(flaw.sign != DamageSign.REFORMATTED for flaw in found)
+    return Damage(flaws=flaws + found, held=held, is_warned_of=is_serious and not was_approved)
+
+
+def _rendered_as_in_use(
+    version: RenderedVersion, in_use: SecretVersion, fields: Fields
+) -> RenderedVersion | None:
+    """Return the version in use with its files; None if they were made by other rules."""
+    if in_use.shape not in ("", version.content.shape):
+        return None
+    try:
+        files = render_files(fields, version.content)
+    except ContentRefused:
+        return None
+    return RenderedVersion(
+        fields=fields, content=version.content, files=files, other_contents=version.other_contents
+    )
+
+
+def _not_in_former_files(flaws: Sequence[Flaw], former: Sequence[Flaw]) -> list[Flaw]:
+    """Return the new flaws. One that has only moved, as from `cert` to `old_cert`, is not new."""
+    grown = Counter(flaw.sign for flaw in flaws) - Counter(flaw.sign for flaw in former)
+    return [flaw for flaw in flaws if flaw.sign in grown and flaw not in former]
+
+
+def _signs_in_fields(fields: Fields, now: float) -> set[DamageSign]:
+    texts = fields_as_strings(fields)
+    files = {name: Concealed(text.encode(errors="replace")) for name, text in texts.items()}
+    return {flaw.sign for flaw in certificate_flaws(files, now)}
+
+
+def broken_by_template(flaws: Iterable[Flaw], fields: Fields) -> list[Flaw]:
+    """Return the flaws of PEM blocks that are whole in the fields, so a template is at fault."""
+    broken = [flaw for flaw in flaws if flaw.sign in BROKEN_PEM]
+    known = _signs_in_fields(fields, now=0.0) if broken else set()
+    return [flaw for flaw in broken if flaw.sign not in known]
+
+
+def is_template_in_use(content: Content, generations: Iterable[SecretVersion]) -> bool:
+    """Return whether a credential that has not failed was made by these content rules.
+
+    Its successor is then issued even if the template looks broken. Some programs read what OpenSSL
+    does not, and a refusal would let their certificate expire.
+    """
+    return any(
+        version.shape in ("", content.shape)
+        and (version.counts_as_working_anywhere or not version.quarantined)
+        for version in generations
+    )

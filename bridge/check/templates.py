@@ -1,0 +1,80 @@
+"""Reports templates that do not do what they seem to. It reads no value, and issues nothing."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from functools import cache, partial
+
+from bridge.apply.damage import is_template_in_use
+from bridge.check.causes import cause_key_for_refused_content
+from bridge.errors import Exit, SwarmError
+from bridge.model.configuration.desired import Content, Desired
+from bridge.model.content.agent_templates import advice_for_vault_agent_template
+from bridge.model.content.payload import fields_used
+from bridge.model.reasons import Reason
+from bridge.model.reporting.findings import Finding, Level
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.servers.swarm import Swarm
+from bridge.sources.kinds import kind_of
+
+_PLACEHOLDER = re.compile(r"(?:\$\{?|%\(|\[\[-? *|<%=? *|(?<!\{)\{)\.?(?:Data\.(?:data\.)?)?(\w+)")
+"""A field's name as other template languages write it, such as ``${password}``."""
+
+
+def check_templates(swarm: Swarm, desired: Desired, now: float) -> Iterator[Finding]:
+    """Report the templates that read no field, or that break every credential of their source."""
+    for number, tree in enumerate(desired.trees):
+        yield from _check_that_fields_are_read(f"trees.{number}", tree.content)
+    read_swarm = cache(partial(read_swarm_view, swarm, desired.instance, now))
+    for secret in desired.secrets:
+        where = f"secrets.{secret.name}"
+        yield from _check_that_fields_are_read(where, secret.content)
+        fault = kind_of(secret.source).template_fault(secret.content)
+        if fault is None or secret.mistake:
+            continue  # a missing field is reported with the secret's hold
+        is_in_use = False
+        with suppress(SwarmError):  # the check of the swarm reports that
+            generations = read_swarm().versions_of(desired.instance, secret.name)
+            is_in_use = is_template_in_use(secret.content, generations)
+
+        reason = Reason.TEMPLATE_FAILED
+        where += ".files" if secret.content.files else ".template"
+        if is_in_use:
+            message = f"{fault}: correct the template, then run `vault-bridge rotate {secret.name}`"
+            yield Finding(Level.WARNING, where, message)
+        else:
+            message = f"{reason}: {fault}: correct the template"
+            cause = cause_key_for_refused_content(secret.name, reason)
+            yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
+
+
+def _check_that_fields_are_read(where: str, content: Content) -> Iterator[Finding]:
+    for key, rules in _templates(where, content):
+        if fields_used(rules) == frozenset():
+            advice = advice_for_vault_agent_template(rules.template or "")
+            advice = advice or "write a field as `{{ NAME }}`, unless that is intended"
+            message = f"the template reads no field, so each version gives the same file: {advice}"
+            yield Finding(Level.WARNING, key, message)
+
+
+def check_for_unfilled_placeholders(
+    where: str, content: Content, field_names: Collection[str]
+) -> Iterator[Finding]:
+    """Report a template that reads some fields, and has another only as in ``${password}``."""
+    for key, rules in _templates(where, content):
+        used = fields_used(rules)
+        if not used:
+            continue  # it may read all, or ``check_templates`` reports that it reads none
+        for name in dict.fromkeys(_PLACEHOLDER.findall(rules.template or "")):
+            if name in field_names and name not in used:
+                message = f"the template names the field {name!r} in a syntax that stays as it is"
+                yield Finding(Level.WARNING, key, f"{message}: write `{{{{ {name} }}}}`")
+
+
+def _templates(where: str, content: Content) -> Iterator[tuple[str, Content]]:
+    """Yield the configuration key and the content rules of each file that has a template."""
+    for file, rules in content.by_file.items():
+        if rules.template is not None:
+            yield (f"{where}.files.{file}.template" if file else f"{where}.template"), rules

@@ -1,0 +1,103 @@
+"""A certificate that cannot work is held, but only where the one in use passed that same test."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import Format
+from bridge.model.reasons import Reason, State
+from tests.model.harness.operated import Operated, entry
+from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, THIRD
+
+HELD = State.HELD, Reason.CONTENT_DAMAGED
+WARNED = State.SYNCED, Reason.CONTENT_DAMAGED
+SOUND = State.SYNCED, Reason.UP_TO_DATE
+JOINED = "{{ cert | trim }}{{ key }}"
+
+
+def tls(template="{{ cert }}{{ key }}"):
+    return entry("tls", format=Format.TEMPLATE, template=template)
+
+
+def serving(cert=OLD.cert, key=OLD.key):
+    return Operated(tls(), tls={"cert": cert, "key": key})
+
+
+def shown(bench, name="tls"):
+    condition = bench.condition(name)
+    return condition.state, condition.reason
+
+
+def test_a_certificate_and_then_its_key_end_in_one_rollout():
+    bench = serving()
+    bench.rotate("tls", cert=NEW.cert)
+    assert shown(bench) == HELD
+    assert bench.alias("tls") == OLD.cert + OLD.key
+    bench.rotate("tls", key=NEW.key)
+    assert shown(bench) == SOUND
+    assert bench.specs == [[OLD.cert + OLD.key], [NEW.cert + NEW.key]]
+
+
+def test_two_secrets_of_one_path_are_judged_together():
+    secrets = entry("cert", "tls"), entry("key", "tls"), entry("ca", "tls")
+    bench = Operated(*secrets, tls={"cert": OLD.cert, "key": OLD.key, "ca": ISSUER.cert})
+    for fields in ({"cert": NEW.cert}, {"key": THIRD.key}):
+        bench.rotate("tls", **fields)
+        assert [shown(bench, secret.name) for secret in secrets] == [HELD, HELD, SOUND]
+    bench.rotate("tls", key=NEW.key)
+    pairs = {frozenset(spec) - {ISSUER.cert} for spec in bench.specs}
+    assert pairs == {frozenset((pair.cert, pair.key)) for pair in (OLD, NEW)}
+
+
+def test_a_field_that_no_secret_uses_holds_nothing():
+    bench = Operated(entry("cert", "tls"), tls={"cert": OLD.cert, "key": OLD.key})
+    bench.rotate("tls", cert=NEW.cert)
+    assert (shown(bench, "cert"), bench.values) == (SOUND, [NEW.cert])
+
+
+def test_an_approval_accepts_it_and_ends_the_warning():
+    bench = serving()
+    bench.rotate("tls", cert=EXPIRED.cert, key=EXPIRED.key)
+    assert shown(bench) == HELD
+    assert "expired" in bench.run("approve tls --wait")
+    bench.rotate("tls", other="nor is it held again")
+    assert (shown(bench), bench.values) == (SOUND, [EXPIRED.cert + EXPIRED.key])
+
+
+def test_a_flaw_of_the_version_in_use_is_only_warned_of_but_another_is_held():
+    bench = serving(cert=NEW.cert)
+    assert shown(bench) == WARNED
+    bench.rotate("tls", cert=THIRD.cert)
+    assert (shown(bench), bench.values) == (WARNED, [THIRD.cert + OLD.key])
+    bench.rotate("tls", cert=THIRD.cert[:300] + "\n")
+    assert shown(bench) == HELD
+
+
+def test_without_a_readable_predecessor_it_is_only_warned_of():
+    bench = serving()
+    bench.vault.put("tls", {"cert": NEW.cert, "key": OLD.key})
+    bench.vault.delete("tls", 1)
+    bench.settle()
+    assert (shown(bench), bench.values) == (WARNED, [NEW.cert + OLD.key])
+
+
+@pytest.mark.parametrize("is_resync", [False, True])
+def test_a_new_template_that_breaks_the_file_is_not_rolled_out(is_resync):
+    bench = serving()
+    bench.configure(secrets=(tls(JOINED),))
+    bench.restart()
+    if is_resync:
+        assert "begins on the last line" in bench.run("resync tls --wait", code=3)
+    else:
+        bench.rotate("tls", cert=NEW.cert, key=NEW.key)
+        assert shown(bench) == HELD
+    assert bench.values == [OLD.cert + OLD.key]
+
+
+def test_a_file_that_docker_completes_is_not_judged():
+    secret = tls()
+    secret = replace(secret, content=replace(secret.content, template_driver="golang"))
+    bench = Operated(secret, tls={"cert": OLD.cert, "key": OLD.key})
+    key = '-----BEGIN PRIVATE KEY-----\n{{ secret "key" }}\n-----END PRIVATE KEY-----\n'
+    bench.rotate("tls", key=key)
+    assert shown(bench) == SOUND

@@ -1,0 +1,203 @@
+"""Files that work pass, in any order and spelling. Those that cannot work get their sign."""
+
+import base64
+import itertools
+import json
+import ssl
+import textwrap
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+import yaml
+
+from bridge.model.content.certificates import certificate_flaws
+from bridge.model.content.flaws import DamageSign, describe_flaws
+from bridge.model.content.payload import MAX_BYTES, Concealed, dotenv
+from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, ROOT, THIRD, make_pair
+
+EXPIRED_CA = make_pair("former root", ca=True, days=-1)
+SELF_SIGNED, NEXT_SELF_SIGNED = (make_pair(name, ca=True) for name in ("one", "two"))
+CERT, KEY, CHAIN = NEW.cert, NEW.key, ISSUER.cert + ROOT.cert
+LINES = CERT.splitlines(keepends=True)
+
+
+def as_files(texts):
+    return {str(number): Concealed(text.encode()) for number, text in enumerate(texts)}
+
+
+def signs(*texts, former=()):
+    flaws = certificate_flaws(as_files(texts), time.time(), former=as_files(former))
+    message = describe_flaws(flaws)
+    assert not any(line[:12] in message for text in texts for line in text.split() if line[50:])
+    return {flaw.sign for flaw in flaws}
+
+
+def with_unknown_algorithm(pem):
+    begin, *body, end = pem.splitlines()
+    elliptic_curve = bytes.fromhex("2a8648ce3d0201")
+    der = base64.b64decode("".join(body)).replace(elliptic_curve, elliptic_curve[:-1] + b"\x63")
+    return f"{begin}\n{base64.encodebytes(der).decode()}{end}\n"
+
+
+def test_the_order_makes_no_difference():
+    for parts in itertools.permutations((CERT, KEY, ISSUER.cert, EXPIRED_CA.cert)):
+        assert signs("".join(parts)) == signs(*parts) == set()
+        stale = [OLD.key if part == KEY else part for part in parts]
+        assert signs("".join(stale)) == signs(*stale) == {DamageSign.MISMATCHED}
+
+
+SOUND = {
+    "several pairs": (CERT + KEY, OLD.cert, OLD.key),
+    "a CA beside a client's key": (ROOT.cert, KEY),
+    "a peer's certificate": (CERT, KEY, OLD.cert),
+    "a peer's expired certificate": (CERT, KEY, EXPIRED.cert),
+    "a signing key": (CERT, KEY, OLD.key),
+    "a certificate alone": (CERT + CHAIN,),
+    "a key alone": (KEY,),
+    "an expired CA alone": (EXPIRED_CA.cert,),
+    "a bundle with an expired leaf": (CHAIN + EXPIRED.cert,),
+    "renewed with its key": (
+        EXPIRED.cert + make_pair("a", ISSUER, key=EXPIRED.private_key).cert + EXPIRED.key,
+    ),
+    "an encrypted key": (CERT, OLD.encrypted_key),
+    "an encrypted key beside another": (CERT, NEW.encrypted_key, OLD.key),
+    "a key with headers": (CERT, OLD.key.replace("\n", "\nProc-Type: 4,ENCRYPTED\n\n", 1)),
+    "a key of an unknown algorithm": (CERT, with_unknown_algorithm(OLD.key)),
+    "a certificate of an unknown algorithm": (with_unknown_algorithm(OLD.cert), KEY),
+    "a block that is commented out": (textwrap.indent(OLD.cert[:-90], "# ") + "\n" + CERT, KEY),
+    "a mention": ("Paste all from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----.",),
+    "a lone mention": ('{"prefix": "-----BEGIN PRIVATE KEY-----"}',),
+    "a placeholder": ("key: |\n  -----BEGIN PRIVATE KEY-----\n  ...\n  -----END PRIVATE KEY-----",),
+    "PGP": ("-----BEGIN PGP PUBLIC KEY BLOCK-----\n\nmQ\n=ab\n-----END PGP PUBLIC KEY BLOCK-----",),
+    "for Kafka": ("pem=" + (CERT + CHAIN + KEY).replace("\n", " \\\n  "),),
+    "lines as a list": (json.dumps(CERT.splitlines()), KEY),
+}
+
+
+@pytest.mark.parametrize("texts", SOUND.values(), ids=SOUND)
+def test_what_works_or_cannot_be_judged_passes(texts):
+    assert signs(*texts) == set()
+
+
+SPELLINGS = {
+    "CRLF": lambda pem: pem.replace("\n", "\r\n"),
+    "BOM": lambda pem: "\ufeff" + pem,
+    "no final newline": str.strip,
+    "trailing spaces": lambda pem: pem.replace("\n", " \n"),
+    "from a keystore": lambda pem: f"Bag Attributes\n    friendlyName: a\n{pem}",
+    "JSON": lambda pem: json.dumps({"pem": pem}),
+    "JSON with CRLF": lambda pem: json.dumps({"pem": pem.replace("\n", "\r\n")}),
+    "JSON in JSON": lambda pem: json.dumps({"file": json.dumps({"pem": pem})}),
+    "JSON with more escapes": lambda pem: (
+        json.dumps([pem]).replace("/", "\\/").replace("+", "\\u002B").replace("=", "\\u003d")
+    ),
+    "YAML block": lambda pem: "tls:\n  pem: |\n" + textwrap.indent(pem, "    "),
+    "YAML quoted": lambda pem: yaml.dump({"pem": pem}, default_style="'"),
+    "YAML escaped": lambda pem: yaml.dump({"pem": pem}, default_style='"', width=10_000),
+    "dotenv": lambda pem: dotenv({"PEM": pem.strip()}),
+    "TOML": lambda pem: f'pem = """\n{pem.strip()}"""\n',
+    "XML": lambda pem: f"<pem>\n{pem.strip()}</pem>",
+    "properties": lambda pem: "pem=" + pem.strip().replace("\n", "\\n\\\n  "),
+}
+
+
+@pytest.mark.parametrize("spell", SPELLINGS.values(), ids=SPELLINGS)
+def test_each_spelling_is_read_and_judged(spell):
+    assert signs(spell(CERT + CHAIN), spell(KEY)) == set()
+    assert signs(spell(CERT + CHAIN), spell(OLD.key)) == {DamageSign.MISMATCHED}
+    assert signs(spell(EXPIRED.cert + EXPIRED.key)) == {DamageSign.EXPIRED}
+    assert signs(spell("".join(LINES[:3] + LINES[4:]))) == {DamageSign.UNREADABLE}
+    assert DamageSign.JOINED in signs(spell(CERT.strip() + CHAIN))
+
+
+@pytest.mark.parametrize("style", ["'", '"'])
+def test_yaml_may_fold_a_line_anywhere(style):
+    for width in range(5, 90):
+        for key, expected in ((KEY, set()), (OLD.key, {DamageSign.MISMATCHED})):
+            text = yaml.dump({"a": CERT + CHAIN, "b": key}, default_style=style, width=width)
+            assert signs(text) == expected, width
+
+
+BROKEN = {
+    "no end": (CERT[:300], DamageSign.UNREADABLE),
+    "no beginning": (CERT[100:], DamageSign.UNREADABLE),
+    "a chain without its end": (CERT + CHAIN[:-40], DamageSign.UNREADABLE),
+    "a dash is missing": (CERT[1:], DamageSign.UNREADABLE),
+    "long dashes": (CERT.replace("-----", "\u2014\u2013"), DamageSign.UNREADABLE),
+    "another end": (CERT.replace("END CERTIFICATE", "END PRIVATE KEY"), DamageSign.UNREADABLE),
+    "no base64": (CERT[:99] + "!" + CERT[100:], DamageSign.UNREADABLE),
+    "empty": (LINES[0] + LINES[-1], DamageSign.UNREADABLE),
+    "no ASN.1": (LINES[0] + "QUJD" * 16 + "\n" + LINES[-1], DamageSign.UNREADABLE),
+    "joined": (CERT.strip() + CHAIN, DamageSign.JOINED),
+    "joined by a space": (f"{CERT.strip()} {CHAIN}", DamageSign.JOINED),
+    "joined by an escape": (f"{CERT.strip()}\\n{CHAIN}", DamageSign.JOINED),
+    "joined by a comma": (f"{CERT.strip()},{CHAIN}", DamageSign.SHARED_LINE),
+    "an indented beginning": (f"{CERT}  {CHAIN}", DamageSign.SHARED_LINE),
+    "a character a line": (CERT + "\n".join(CHAIN), DamageSign.SPELLED_OUT),
+    "characters as a list": (json.dumps(list(CHAIN)), DamageSign.SPELLED_OUT),
+    "escaped": (CERT.replace("\n", "\\n"), DamageSign.REFORMATTED),
+    "on one line": (CERT.replace("\n", " "), DamageSign.REFORMATTED),
+    "indented": (textwrap.indent(CERT, "  "), DamageSign.REFORMATTED),
+    "empty lines": (CERT.replace("\n", "\n\n"), DamageSign.REFORMATTED),
+}
+
+
+def certificates_that_openssl_reads(text, folder):
+    (file := folder / "bundle.pem").write_bytes(text.encode())
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    with suppress(ssl.SSLError):
+        context.load_verify_locations(file)
+    return context.cert_store_stats()["x509"]
+
+
+@pytest.mark.parametrize(("text", "sign"), BROKEN.values(), ids=BROKEN)
+def test_a_block_that_openssl_does_not_read_is_found(text, sign, tmp_path):
+    assert sign in signs(text)
+    assert certificates_that_openssl_reads(text, tmp_path) < (3 if text[len(CERT) * 2 :] else 1)
+
+
+@pytest.mark.parametrize("name", list(SPELLINGS)[:5])
+def test_openssl_reads_the_pem_files_that_pass(name, tmp_path):
+    assert certificates_that_openssl_reads(SPELLINGS[name](CERT + CHAIN), tmp_path) == 3
+
+
+def test_one_bad_pair_among_several_is_found():
+    assert signs(CERT, KEY, THIRD.cert, OLD.key) == {DamageSign.MISMATCHED}
+    assert signs(CERT, KEY, EXPIRED.cert, EXPIRED.key) == {DamageSign.EXPIRED}
+
+
+def test_an_expired_certificate_is_found_without_its_key():
+    assert signs(EXPIRED.cert + CHAIN) == {DamageSign.EXPIRED}
+
+
+def test_the_former_version_shows_which_certificate_needs_a_key():
+    former = SELF_SIGNED.cert, SELF_SIGNED.key
+    assert signs(NEXT_SELF_SIGNED.cert, SELF_SIGNED.key, former=former) == {DamageSign.MISMATCHED}
+    assert signs(SELF_SIGNED.cert, NEXT_SELF_SIGNED.key, former=former) == {DamageSign.MISMATCHED}
+    assert signs(NEXT_SELF_SIGNED.cert, NEXT_SELF_SIGNED.key, former=former) == set()
+    assert signs(SELF_SIGNED.cert + ROOT.cert, SELF_SIGNED.key + KEY, former=former) == set()
+    assert signs(ROOT.cert, KEY, former=(ISSUER.cert, OLD.key)) == set()
+    with_copy = *former, SELF_SIGNED.cert
+    for trusted in (ROOT.cert, SELF_SIGNED.cert):
+        assert signs(CERT, KEY, trusted, former=with_copy) == set()
+    former = OLD.cert, OLD.key, OLD.cert + CHAIN
+    assert signs(CERT, KEY, OLD.cert + CHAIN, former=former) == {DamageSign.MISMATCHED}
+
+
+def test_the_systems_bundle_passes():
+    bundle = Path("/etc/ssl/certs/ca-certificates.crt")
+    if not bundle.exists():
+        pytest.skip("no CA bundle")
+    text = bundle.read_text()
+    assert signs(text) == signs(text, KEY) == signs(text, CERT, KEY) == set()
+    assert signs(text, CERT, OLD.key) == {DamageSign.MISMATCHED}
+
+
+@pytest.mark.parametrize(
+    "unit", [CERT + KEY, "x", "-", "\\", "B\n", "#\n", " ", "END CERTIFICATE "]
+)
+def test_the_largest_value_passes(unit):
+    text = unit * ((MAX_BYTES - len(CERT) - 1) // len(unit)) + "\n" + CERT
+    assert certificate_flaws(as_files([text]), time.time()) == []
