@@ -433,6 +433,7 @@ def approve(
 def forget(operator: Operator, *, name: str, reason: str) -> str:
     """Remove the versions of a secret that is no longer in the configuration.
 
-    Each is removed as soon as nothing refers to it.
+    Each is removed as soon as nothing refers to it. An adopted Docker secret whose value Vault
+    lacks stays, and the command names it.
     """
     return operator.forget(name, reason)
