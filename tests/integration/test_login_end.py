@@ -10,7 +10,7 @@ import pytest
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.configuration.settings import AppRole, CertLogin, TokenFile, VaultSettings
 from bridge.servers.vault import Vault
-from tests.integration.test_own_token import _metrics, _vault_findings
+from tests.integration.own_login import metrics_at, vault_findings
 from tests.support.certificates import Authority, Signer
 from tests.support.dated_certificates import issue_between
 from tests.support.processes import eventually, free_port
@@ -43,7 +43,7 @@ def test_a_certificate(lab, tmp_path):
         lab.secret("db", {})
 
         issue_between(file, -YEAR, 20 * HOUR, authority.file)
-        (warning,) = (f for f in _vault_findings(lab) if f["level"] == "warning")
+        (warning,) = (f for f in vault_findings(lab) if f["level"] == "warning")
         assert "login certificate expires at" in warning["message"]
         assert str(file) in warning["message"]
 
@@ -55,7 +55,6 @@ def test_a_certificate(lab, tmp_path):
         )
         with closing(Vault(settings)) as vault, pytest.raises(LoginRefused) as refused:
             vault.login()
-        print(refused.value)
         assert "login certificate expired at" in refused.value.message
     finally:
         server.close()
@@ -82,16 +81,16 @@ def test_a_jwt(lab, tmp_path):
         file.write_text(lab.canaries[-1])
 
     sign(300)
-    assert "warning" in {finding["level"] for finding in _vault_findings(lab)}
+    assert "warning" in {finding["level"] for finding in vault_findings(lab)}
     lab.start().wait_for("mirrored")
-    eventually(lambda: METRIC in _metrics(port))
+    eventually(lambda: METRIC in metrics_at(port))
 
     sign(2 * HOUR)
-    assert {finding["level"] for finding in _vault_findings(lab)} == {"ok", "note"}
-    eventually(lambda: METRIC not in _metrics(port))
+    assert {finding["level"] for finding in vault_findings(lab)} == {"ok", "note"}
+    eventually(lambda: METRIC not in metrics_at(port))
 
     sign(-HOUR)
-    (error,) = (f for f in _vault_findings(lab, code=4) if f["level"] == "error")
+    (error,) = (f for f in vault_findings(lab, code=4) if f["level"] == "error")
     assert "the bridge's JWT expired at" in error["message"]
     lab.vault.call("DELETE", f"sys/auth/{mount}")
 

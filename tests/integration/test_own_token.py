@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from contextlib import closing, suppress
-from http.client import HTTPConnection
 from itertools import count
 from typing import Any
 
@@ -14,6 +13,7 @@ from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import TokenFile, VaultSettings
 from bridge.model.text.times import parse_seconds
 from bridge.servers.vault import Vault
+from tests.integration.own_login import metrics_at, vault_findings
 from tests.support.lab import Lab
 from tests.support.processes import eventually, free_port
 from tests.support.proxy import Answer, Exchange, Phase
@@ -45,16 +45,6 @@ def _hours_left(lab: Lab, token: str) -> int | None:
     return None if end is None else round((end - time.time()) / HOUR)
 
 
-def _vault_findings(lab: Lab, code: int = 0) -> list[dict[str, Any]]:
-    return [f for f in lab.json("check", code=code)["findings"] if f["where"] == "vault"]
-
-
-def _metrics(port: int) -> str:
-    with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
-        connection.request("GET", "/metrics")
-        return connection.getresponse().read().decode()
-
-
 def test_the_end_of_a_token_is_where_renewals_stop(lab: Lab, policy: str) -> None:
     periodic = lab.name("periodic")
     lab.vault.put(f"auth/token/roles/{periodic}", allowed_policies=[policy], token_period="2h")
@@ -80,17 +70,17 @@ def test_the_end_of_a_token_is_where_renewals_stop(lab: Lab, policy: str) -> Non
 
 def test_check_status_and_the_metric_show_a_token_near_its_end(lab: Lab, policy: str) -> None:
     lab.token_file.write_text(lab.vault.make_token(policy, ttl="1h", explicit_max_ttl="20h"))
-    (warning,) = (f for f in _vault_findings(lab) if f["level"] == "warning")
+    (warning,) = (f for f in vault_findings(lab) if f["level"] == "warning")
     assert str(lab.token_file) in warning["message"]
     port = free_port()
     lab.settings(http={"listen": f"127.0.0.1:{port}"})
     lab.start().wait_for("mirrored")
-    eventually(lambda: "\nvault_bridge_credential_expires_timestamp_seconds " in _metrics(port))
+    eventually(lambda: "\nvault_bridge_credential_expires_timestamp_seconds " in metrics_at(port))
     ends = parse_seconds(lab.json("status", "--vault")["credential"]["ends"])
     assert round((ends - time.time()) / HOUR) == 20
 
     lab.token_file.write_text(lab.vault.make_token(policy, period="1h"))
-    assert [finding["level"] for finding in _vault_findings(lab)] == ["ok"]
+    assert [finding["level"] for finding in vault_findings(lab)] == ["ok"]
 
 
 def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) -> None:
@@ -104,7 +94,7 @@ def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) 
         lab.token_file.write_text(created["auth"]["client_token"])
 
     new_token("1h")
-    (note,) = (f for f in _vault_findings(lab) if f["level"] != "ok")
+    (note,) = (f for f in vault_findings(lab) if f["level"] != "ok")
     assert role in note["message"]
     port = free_port()
     lab.settings(http={"listen": f"127.0.0.1:{port}"})
@@ -112,11 +102,11 @@ def test_the_hidden_maximum_of_a_token_role_is_announced(lab: Lab, policy: str) 
     bridge = lab.start()
     bridge.wait_for("mirrored")
     metric = "\nvault_bridge_credential_expires_timestamp_seconds "
-    assert metric not in _metrics(port)
+    assert metric not in metrics_at(port)
 
     lab.vault.put(role, token_period="3h")  # the next renewal reaches the maximum
     bridge.wait_for("token_ending")
-    eventually(lambda: metric in _metrics(port))
+    eventually(lambda: metric in metrics_at(port))
 
 
 def test_a_new_token_in_the_file_is_renewed_without_a_read(lab: Lab, policy: str) -> None:
@@ -132,7 +122,7 @@ def test_a_new_token_in_the_file_is_renewed_without_a_read(lab: Lab, policy: str
 
 def test_the_short_token_of_an_agent_raises_no_lasting_alarm(lab: Lab, policy: str) -> None:
     assert _hours_left(lab, _login(lab, policy, token_ttl="20m", token_max_ttl="2h")) is None
-    assert {finding["level"] for finding in _vault_findings(lab)} == {"ok", "note"}
+    assert {finding["level"] for finding in vault_findings(lab)} == {"ok", "note"}
 
 
 @pytest.mark.parametrize("method", ["approle", "token"])

@@ -43,15 +43,13 @@ def values_made_revocable_by(
         recorded = []
         further = _most_recently_replaced_versions(complete, good)
     entries = [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
-    # After a restore, Vault may have counted past a number that it has given to another value.
-    entries = [
-        replace(e, number=None) if e.number and e.id in outside_vault else e for e in entries
-    ]
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
     freed = (
-        _as_revocable_value(e, complete, is_name_reused=e.docker_name in names_in_use)
+        _as_revocable_value(
+            e, complete, outside_vault, is_name_reused=e.docker_name in names_in_use
+        )
         for e in entries
     )
     return tuple(dict.fromkeys(freed))
@@ -76,8 +74,15 @@ def _most_recently_replaced_versions(
 
 
 def _as_revocable_value(
-    entry: ReplacedVersion, complete: SecretVersion, *, is_name_reused: bool
+    entry: ReplacedVersion,
+    complete: SecretVersion,
+    outside_vault: Collection[str],
+    *,
+    is_name_reused: bool,
 ) -> FreedValue:
+    if entry.number and entry.id in outside_vault:
+        # After a restore, Vault may have counted past a number that it has given to another value.
+        entry = replace(entry, number=None)
     if entry.number is None:
         text = f"{entry.docker_name} (its number no longer applies in Vault)"
     else:

@@ -90,16 +90,13 @@ def secret_summary(
         name: The name of the current version, once it is mirrored.
         in_specs: The versions that services have, even if they run no task.
     """
-    used = _versions_in_use_text(in_use)
-    if in_specs and not in_use:  # "no version is in use" would invite a revocation
-        used = f"no task is running, and the next would get {' or '.join(map(str, in_specs))}"
+    used = _versions_in_use_text(in_use, in_specs)
     current = "the secret"
     if status.vault_version:
         current = str(name or status.unmirrored_version_name(status.vault_version))
-    if failed and has_current and len(in_use) == 1:
-        return f"{failed}; tasks still use it"
     if failed:
-        return f"{failed}; {used}"
+        is_only_version = has_current and len(in_use) == 1
+        return f"{failed}; {'tasks still use it' if is_only_version else used}"
     if status.rollout == "held":
         return _held_summary(status, reason, current, in_use, used=used, has_current=has_current)
     if status.reason == Reason.RELEASE_ROLLED_BACK:
@@ -109,13 +106,19 @@ def secret_summary(
         return f"{used}; a new credential is about to be issued"
     if status.complete is None or status.state != State.SYNCED:
         return f"{current} is being rolled out"
-    if in_use:
-        return used + _FORMER[status.former]
+    return used + _FORMER[status.former] if in_use else _summary_without_tasks(status, current)
+
+
+def _summary_without_tasks(status: SecretStatus, current: str) -> str:
     is_freed = status.former == "unused" and not status.services
     return f"{current} is mirrored; no task uses it{_FORMER['unused'] if is_freed else ''}"
 
 
-def _versions_in_use_text(names: Sequence[int | VersionName]) -> str:
+def _versions_in_use_text(
+    names: Sequence[int | VersionName], in_specs: Sequence[VersionName]
+) -> str:
+    if in_specs and not names:  # "no version is in use" would invite a revocation
+        return f"no task is running, and the next would get {' or '.join(map(str, in_specs))}"
     versions = " and ".join(map(_version_text, names)) or "no version"
     return f"{versions} {'are' if len(names) > 1 else 'is'} in use"
 
