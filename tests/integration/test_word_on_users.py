@@ -45,7 +45,7 @@ def test_a_revocation_that_leaves_the_user(lab, postgres, database, leased_datab
     leased, name = leased_database(default_ttl="1h", max_ttl="24h"), lab.name("db")
     role = f"{database.mount}/roles/app"
     lab.vault.put(role, revocation_statements=[CLOSE_SESSIONS])
-    _start(lab, leased)
+    bridge = _start(lab, leased)
     user, _ = leaked = leased.credential()
     warning = _said(lab, "check", code=0)
 
@@ -53,6 +53,8 @@ def test_a_revocation_that_leaves_the_user(lab, postgres, database, leased_datab
     assert leased.can_login(leaked)
     assert "no longer valid" not in said
     assert "Vault has revoked" in said
+    bridge.wait_for("credential_ended")
+    assert "may still log in" in bridge.lines("credential_ended")[0]["message"]
     assert f"lock or drop the user {user}" in said
     assert f"lock or drop the user {user}" in _said(lab, "status", name, code=0)
     assert f"lock or drop the user {user}" in wait(lab, ROTATE_ON_PATH)
@@ -151,7 +153,7 @@ def test_static_roles_of_one_user(lab, database, leased_database):
 
     as_user(lab, re.search("`(vault delete .*?/a)`", status)[1])
     lab.vault.put(f"{database.mount}/static-roles/a", username=f"{database.prefix}b", **role)
-    eventually(lambda: leased.newest() > 1 and lab.run("status", code=None).returncode == 0, 60)
+    eventually(lambda: leased.newest() > 1 and lab.run("status", code=None).returncode == 0)
     second = leased.credential()
     assert leased.can_login(second)
     _said(lab, "rotate", name, "--wait=ended", code=0)

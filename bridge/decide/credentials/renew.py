@@ -45,7 +45,10 @@ from bridge.decide.credentials.stage import (
     lease_renewal_action,
     why_credential_was_lost,
 )
-from bridge.decide.credentials.unconfirmed_users import next_step_to_note_unconfirmed_user
+from bridge.decide.credentials.unconfirmed_users import (
+    may_revocation_keep_user,
+    next_step_to_note_unconfirmed_user,
+)
 from bridge.decide.credentials.unrevoked import hold_if_due_revocation_is_skipped
 from bridge.decide.credentials.validity import may_still_work
 from bridge.decide.decision import (
@@ -243,7 +246,10 @@ def _next_step_depending_on_stage(
                 generation, target, context, may_retire=may_retire
             )
         case GenerationStage.VANISHED:
-            return clean_up_after_lease(generation, context.now, ends=may_retire)
+            in_doubt = may_revocation_keep_user(version, context.world)
+            return clean_up_after_lease(
+                generation, context.now, ends=may_retire, may_keep_user=in_doubt
+            )
         case GenerationStage.ALIVE:
             return plan_retirement(
                 generation, ignorable_lost_task_ids(version, target, context), rules, context

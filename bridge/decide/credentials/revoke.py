@@ -18,6 +18,7 @@ from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep, lease_action
+from bridge.decide.credentials.unconfirmed_users import may_revocation_keep_user
 from bridge.decide.credentials.usable import (
     has_generation_failed,
     is_rolled_back_by_operator,
@@ -417,7 +418,10 @@ def step_for_retiring_generation(
     if generation.unknown:
         return NextStep("it is looked up again")
     if lease is None:
-        return clean_up_after_lease(generation, context.now, ends=not frozen)
+        in_doubt = may_revocation_keep_user(version, context.world)
+        return clean_up_after_lease(
+            generation, context.now, ends=not frozen, may_keep_user=in_doubt
+        )
     if why := _why_credential_is_left_to_expire(version, revoke=revoke):
         return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not version.identity.source.has_lease:
@@ -581,7 +585,9 @@ def failed_revocation_hold(version: SecretVersion, suffix: str = "") -> Hold:
     )
 
 
-def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> NextStep:
+def clean_up_after_lease(
+    generation: Generation, now: float, *, ends: bool, may_keep_user: bool = False
+) -> NextStep:
     """Return the next step for a generation whose credential is gone in Vault.
 
     The bridge revokes the custody token, and then labels the version as ``ended``. If the lease has
@@ -590,6 +596,7 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
     Args:
         ends: Whether the clean-up may happen now; false while the version is still needed, or while
             revocations are suspended.
+        may_keep_user: Whether the role's statements may have left the database user.
     """
     version = generation.mirror
     if generation.lease and is_revocation_stuck(generation.lease, now):
@@ -601,9 +608,10 @@ def clean_up_after_lease(generation: Generation, now: float, *, ends: bool) -> N
     if generation.lease_gone and generation.custody and not foreign:
         action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
     elif generation.lease_gone and (generation.custody_gone or foreign):
-        action = action_to_mark_credential_ended(
-            version, now, _WHY_INVALID_MESSAGES[version.identity.source.ending]
-        )
+        why = _WHY_INVALID_MESSAGES[version.identity.source.ending]
+        if may_keep_user:
+            why += ", but its user may still log in"
+        action = action_to_mark_credential_ended(version, now, why)
     return NextStep(
         _REMOVAL_FOLLOWS_MESSAGE,
         decision=Decision(chains=each_action_in_own_chain(action), ending=True),
