@@ -88,7 +88,11 @@ class Administrator:
             lambda: self.run("adopt", "--copy", code=None),
             lambda: self.sh(self.run("policy", "--commands").stdout),
         )
-        return next((result for step in steps if (result := step()).returncode), None)
+        results = (step() for step in steps)
+        # Without `read`, a policy or a role is written all the same, with a warning.
+        return next(
+            (r for r in results if r.returncode or "may not read it back" in r.stderr), None
+        )
 
 
 @pytest.fixture
