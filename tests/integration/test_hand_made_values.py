@@ -80,3 +80,37 @@ def test_a_hand_made_file_does_not_hold_the_renewal_of_its_number(lab):
     lab.rotate("site", crt="renewed")
     lab.cli("sync")
     assert lab.swarm.read(lab.name("api"), "key") == ["renewed"]
+
+
+def test_an_adopted_alias_from_its_first_restart_to_its_removal(lab):
+    value = lab.rotate("key")
+    lab.swarm.create_secret(lab.name("key"), value.encode())
+    lab.service("api", replicas=1, secrets=[(lab.name("key"), "key")])
+    lab.service("web", replicas=1)
+    lab.secret("key", {"web": {"target": "key"}}, alias=True)
+    assert f"restarts {lab.name('web')}." in lab.cli("adopt", "--dry-run")
+    assert f"That restarts {lab.name('web')}." in lab.cli("adopt")
+    lab.cli("sync")
+    assert lab.swarm.read(lab.name("web"), "key") == [value]
+
+    lab.remove_from_config("key")
+    for service in ("api", "web"):
+        lab.swarm.remove_service(lab.name(service))
+    lab.swarm.call("DELETE", f"/secrets/{lab.swarm.secret(lab.name('key'))['ID']}")
+    assert "nothing to forget" in lab.cli("forget", lab.name("key"))
+
+
+def test_a_first_deploy_beside_an_unrelated_secret_with_sync_alone(lab):
+    start_by_hand(lab, "theirs", "smtp")
+    lab.secret("smtp", {}, files={"password": {"field": "password"}}, alias=True)
+    lab.rotate("smtp")
+    lab.cli("sync")
+    lab.service("mail", replicas=1, secrets=[(lab.name("smtp_password"), "pw")])
+    assert lab.status()["smtp"]["reason"] == "Baking"
+    lab.cli("sync")
+
+    lab.rotate("smtp")
+    assert "nothing to adopt" in lab.cli("adopt")
+    lab.cli("sync")
+    assert lab.status()["smtp"]["unused"] == [1]
+    assert lab.swarm.read(lab.name("api"), "key") == ["theirs\n"]
