@@ -13,7 +13,7 @@ _ROW = re.compile(r"^\| (?!somebody |---)(.+?) \| .+ \|$", re.MULTILINE)
 
 def test_every_row_has_a_test_on_real_servers() -> None:
     """The tests name their rows with the mark ``drift``, so a new row is red without a test."""
-    rows = _ROW.findall((ROOT / "docs/reference/drift.md").read_text())
+    rows = _ROW.findall((ROOT / "docs/design/drift.md").read_text())
     assert len(rows) == len(set(rows))
     assert set(_marked()) == set(rows)
 

@@ -1,4 +1,4 @@
-"""Manual changes in the swarm are repaired or held: docs/reference/drift.md.
+"""Manual changes in the swarm are repaired or held: docs/design/drift.md.
 
 The mark ``drift`` lists the first cells of the page's rows that a test covers.
 """

@@ -1,4 +1,4 @@
-"""Every cell of the reference's table says what the gates let pass."""
+"""Every cell of the design page's table says what the gates let pass."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ COLUMNS = {
 
 def documented_cells():
     """Yield the cells of the table, whose rows and columns are in the order of the enums."""
-    section = (ROOT / "docs/reference/holds.md").read_text().partition("## What passes")[2]
+    section = (ROOT / "docs/design/holds.md").read_text().partition("## The exceptions")[2]
     rows = [line.strip("| ").split(" | ") for line in section.splitlines() if line.startswith("|")]
     for gate, row in zip(Gate, rows[2:], strict=True):
         for need, cell in zip((*Urgency, *SpecDamage), row[1:], strict=True):
