@@ -163,7 +163,7 @@ def holds_and_warnings(unmet: Iterable[Hold]) -> tuple[tuple[Hold, ...], tuple[H
     return tuple(holds), tuple(warnings)
 
 
-_WRITE_FIRST_SECRET = Step("write the folder's first secret", by=Owner.WRITER, optional=True)
+_WRITE_FIRST_SECRET = Step("write the folder's first secret", by=Owner.WRITER)
 
 
 def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
