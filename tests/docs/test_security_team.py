@@ -200,9 +200,35 @@ def test_a_week_after_moving_in(site):
     assert re.search(r"v4\b.* may be revoked", output)
     assert site.file("shop_mail_token") == "m-5"
 
-    # The entries beside the folder rotate with the same policies.
-    team.sh("vault kv patch secret/shop/api_key password=k-2")
-    team.sh("vault-bridge wait secret/shop/api_key --version 2 --until unused")
-    assert site.file("api_key") == "k-2"
-    team.sh("vault-bridge list")
+    _mistype_a_new_secret(team)
+    _share_a_folder_with_the_entries(site, team)
     assert site.refusals() == []
+
+
+def _mistype_a_new_secret(team):
+    path = "secret/shop/swarm/sms"
+    output = team.sh(f"vault kv put {path} vaule=s-1 && vault-bridge wait {path}", 3)
+    team.take_advice(output, "@fields.json")
+    team.sh(f"vault-bridge wait {path} --version 2")
+
+    path = "secret/shop/swarm/sms+"  # Docker allows no such name
+    assert "NameClash" in team.sh(f"vault kv put {path} value=s-1 && vault-bridge wait {path}", 3)
+    team.sh(
+        f"vault kv metadata delete {path}", further=[("delete", "secret/metadata/shop/swarm/x")]
+    )
+    eventually(lambda: "NameClash" not in team.sh("vault-bridge list", None))
+
+
+def _share_a_folder_with_the_entries(site, team):
+    tree = (
+        f"{{kv: {{mount: {MOUNT}, prefix: shop/}}, name: '{{path}}', exclude: [swarm/*],"
+        " field: password, alias: true, mirror: always}"
+    )
+    site.manager.edit("bridge.yaml", "\ntrees:\n", f"\ntrees:\n  - {tree}\n")
+    site.sh(APPLY)
+    for name in ("api_key", "further"):
+        path = f"secret/shop/{name}"
+        team.sh(f"vault kv put {path} password=k-2 && vault-bridge wait {path}")
+    assert site.file("api_key") == "k-2"
+    site.sh("vault-bridge sync further")
+    team.sh("vault-bridge list")
