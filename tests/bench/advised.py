@@ -36,8 +36,8 @@ _AFTERMATH = 40
 REPLICAS = 2
 UPDATE = {"Order": "start-first", "Delay": 10 * _NANO, "Monitor": 5 * _NANO}
 HEALTH = {
-    # Only the first probe is quick: forty probes a second would take both processors.
-    "Test": ["CMD-SHELL", "test ! -e /told || exec sleep 4; : >/told"],
+    # Later probes pause, which halves their cost: forty services would need forty a second.
+    "Test": ["CMD-SHELL", "test ! -e /told || exec sleep 2; : >/told"],
     "Interval": 2 * _NANO,
     "Timeout": 5 * _NANO,
 }
