@@ -353,6 +353,10 @@ RETIRED = {
         "unmapped": "released.conditions",
         "with_standing": "released.conditions",
     },
+    "decide.versions.adoption": {
+        "find_adoptable_by_name": "released.hand_made",
+        "made_for": "released.hand_made",
+    },
     "decide.versions.content_change": {"how_it_comes": "released.remedies"},
     "model.stored.requests": {"way_to_resume": "released.remedies"},
     "setup.advice": {"pinned_by": "released.remedies"},

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from bridge.decide.services.retired import HandMadeIdsByName
+from bridge.decide.versions.adoption import adoptable_by_patterns
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.view import SwarmView, group_by_key
-from bridge.model.versions.names import hand_made_base_names
+from bridge.model.versions.names import hand_made_base_names, is_named_like_hand_made_version
 
 
 def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
@@ -21,4 +25,20 @@ def hand_made_secret_ids_by_name(swarm: SwarmView) -> HandMadeIdsByName:
     )
 
 
+def find_adoptable_by_name(
+    instance: str, name: str, patterns: Iterable[str], swarm: SwarmView
+) -> tuple[DockerSecret, ...]:
+    """Return the Docker secrets that the secret ``name`` could adopt, newest first.
+
+    A Docker secret qualifies if it is called ``NAME`` or ``NAME_vN``, or matches one of
+    ``patterns``. It must be hand-made, or have belonged to this instance before it lost labels.
+
+    Args:
+        patterns: Shell patterns for further Docker secret names, such as ``db-password-*``.
+    """
+    names = (s.name for s in swarm.secrets if is_named_like_hand_made_version(name, s.name))
+    return adoptable_by_patterns(instance, (*patterns, *names), swarm)
+
+
+made_for = find_adoptable_by_name
 hand_made_by_name = hand_made_secret_ids_by_name

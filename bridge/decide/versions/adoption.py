@@ -17,6 +17,7 @@ from fnmatch import fnmatchcase
 from bridge.decide.context import Context
 from bridge.decide.versions.stack_owned import stack_labels_to_drop
 from bridge.decide.versions.target import SecretTarget
+from bridge.former_paths import retired_names
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_hand_made_name
@@ -40,28 +41,13 @@ from bridge.model.versions.labels import (
     SHAPE,
     identity_labels,
 )
-from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
 
 
-def find_adoptable_by_name(
-    instance: str, name: str, patterns: Iterable[str], swarm: SwarmView
-) -> tuple[DockerSecret, ...]:
-    """Return the Docker secrets that the secret ``name`` could adopt, newest first.
-
-    A Docker secret qualifies if it is called ``NAME`` or ``NAME_vN``, or matches one of
-    ``patterns``. It must be hand-made, or have belonged to this instance before it lost labels.
-
-    Args:
-        patterns: Shell patterns for further Docker secret names, such as ``db-password-*``.
-    """
-    names = (s.name for s in swarm.secrets if is_named_like_hand_made_version(name, s.name))
-    return _adoptable_matching(instance, (*patterns, *names), swarm)
-
-
-def _adoptable_matching(
+def adoptable_by_patterns(
     instance: str, patterns: tuple[str, ...], swarm: SwarmView
 ) -> tuple[DockerSecret, ...]:
+    """Return the adoptable Docker secrets whose names match a shell pattern, newest first."""
     matching = (s for s in swarm.secrets if any(fnmatchcase(s.name, p) for p in patterns))
     adoptable = (secret for secret in matching if swarm.may_be_adopted(secret.id, instance))
     return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
@@ -89,7 +75,7 @@ def adoptable_docker_secrets(
         # get the whole adoption refused.
         if match.is_adoptable or docker_secret.id in swarm.used_secret_ids:
             names.append(docker_secret.name)
-    named = _adoptable_matching(instance, (*patterns, *names), swarm)
+    named = adoptable_by_patterns(instance, (*patterns, *names), swarm)
     return [each for each in named if not belongs_to_other_entry(secret, each.name, owners)]
 
 
@@ -342,8 +328,10 @@ def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
     return frozenset(label for label in labels if label.startswith(PREFIX))
 
 
+__getattr__ = retired_names(__name__)
+
+
 # Former names, which are released.
-made_for = find_adoptable_by_name
 never_adopted = why_not_adoptable
 in_the_way = adoption_conflict
 adoption = plan_adoption
