@@ -801,6 +801,13 @@ def _effects_of_forget(
     if aliases := sorted(alias_names.difference(kept)):
         remove = encode.shell("docker", "secret", "rm", *aliases)
         yield f"Its alias keeps one of them. Once no stack file names it, run `{remove}`."
+    yield from _credentials_that_outlast_forget(versions, view)
+
+
+def _credentials_that_outlast_forget(
+    versions: Sequence[SecretVersion], view: SwarmView
+) -> Iterator[str]:
+    """Yield sentences on the credentials that the bridge cannot revoke."""
     for version in versions:
         source, leased = version.identity.source, version.leased
         if leased is None or leased.ended:

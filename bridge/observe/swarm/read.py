@@ -35,6 +35,7 @@ from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.fingerprint import (
     TEMPLATE_HASH_KEY,
+    TemplateHashes,
     fingerprint,
     release_hash_ignoring_force,
     scheduler_inputs_hash,
@@ -527,9 +528,7 @@ def _parse_service(raw: Json) -> Service | None:
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
     restart = policy.get("Condition")
     config, labels = spec.get("UpdateConfig") or {}, _parse_labels(spec.get("Labels"))
-    hashes, *later_hashes = template_hashes_by_engine(spec)
-    printed = template_hashes_as_printed(spec)
-    other_hashes = {each for pair in (*later_hashes, printed) for each in pair}.difference(hashes)
+    hashes, printed_hash, other_hashes = _template_hashes_of(spec)
     return Service(
         id=_interned_string(raw["ID"]),
         name=_interned_string(spec["Name"]),
@@ -552,8 +551,8 @@ def _parse_service(raw: Json) -> Service | None:
         template=fingerprint(spec),
         frame=hashes.unforced,
         forced_template_hash=hashes.forced,
-        printed_template_hash="" if printed == hashes else printed.unforced,
-        other_template_hashes=tuple(sorted(other_hashes)),
+        printed_template_hash=printed_hash,
+        other_template_hashes=other_hashes,
         woken=labels.get(WOKEN, ""),
         written=_parse_epoch_seconds(raw.get("UpdatedAt")),
         setup=intern(service_settings_hash(spec)),
@@ -577,6 +576,14 @@ def _parse_service(raw: Json) -> Service | None:
         started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
         constraints=_parse_placement_constraints(spec["TaskTemplate"]),
     )
+
+
+def _template_hashes_of(spec: Json) -> tuple[TemplateHashes, str, tuple[str, ...]]:
+    """Return a spec's hashes, its ``printed_template_hash`` and its ``other_template_hashes``."""
+    hashes, *later = template_hashes_by_engine(spec)
+    printed = template_hashes_as_printed(spec)
+    others = {each for pair in (*later, printed) for each in pair}.difference(hashes)
+    return hashes, "" if printed == hashes else printed.unforced, tuple(sorted(others))
 
 
 def _parse_placement_constraints(template: Json) -> tuple[str, ...] | None:
