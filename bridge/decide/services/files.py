@@ -180,12 +180,11 @@ def service_files_of(
     by_file = _file_fields_by_file(name, files, named)
     taken_over: dict[str, str] = {}  # the file that replaces each hand-made or renamed secret
     names = {file: docker_base_name_of_file(name, file) for file in named}
-    replaceable = group_by_key(_replaceable_references(service, names, former_names or {}, owners))
+    replaceable = group_by_key(_replaceable_references(service, own, names, former_names, owners))
     for file, entries in by_file.items():
         has = any(ref.file == file for ref in references)
-        foreign = [ref for ref in replaceable.get(file, ()) if ref.secret_id not in own]
         ids = _hand_made_secret_ids_to_replace(
-            service, names[file], entries, foreign, swarm, unmapped, has_file=has
+            service, names[file], entries, replaceable.get(file, ()), swarm, unmapped, has_file=has
         )
         if isinstance(ids, Hold):
             return ServiceFiles(references=references, hold=replace(ids, secret=name))
@@ -411,7 +410,7 @@ def _hand_made_secret_ids_to_replace(
     service: Service,
     name: str,
     files: tuple[FileFields, ...],
-    named: list[Reference],
+    named: tuple[Reference, ...],
     swarm: SwarmView,
     unmapped: AbstractSet[str],
     *,
@@ -450,11 +449,18 @@ def _hand_made_secret_ids_to_replace(
 
 
 def _replaceable_references(
-    service: Service, names: Mapping[str, str], former: Mapping[str, str], owners: Container[str]
+    service: Service,
+    own: AbstractSet[str],
+    names: Mapping[str, str],
+    former: Mapping[str, str] | None,
+    owners: Container[str],
 ) -> Iterator[tuple[str, Reference]]:
     """Yield the references that a secret may replace by their name, each with the secret's file."""
+    former = former or {}
     bases = (*names.values(), *former)
     for ref in dict.fromkeys(ref for base in bases for ref in service.references_named_like(base)):
+        if ref.secret_id in own:
+            continue
         match = match_file_names(names, former, ref.secret_name, owners)
         if match and match.is_replaceable:
             yield match.file, ref
