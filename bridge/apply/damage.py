@@ -69,7 +69,14 @@ class RenderedVersion:
         if not has_pem(files):
             return []
         former_files = {**former.files, **former.files_of_others()} if former else None
-        return certificate_flaws(files, now, beside=self.files_of_others(), former=former_files)
+        flaws = certificate_flaws(files, now, beside=self.files_of_others(), former=former_files)
+        return [flaw for flaw in flaws if not self._is_intended(flaw, now)]
+
+    def _is_intended(self, flaw: Flaw, now: float) -> bool:
+        """Return whether it is the template that indents a whole block, or escapes its lines."""
+        if flaw.sign != DamageSign.REFORMATTED or self.content.by_file[flaw.file].template is None:
+            return False
+        return flaw.sign not in _signs_in_fields(self.fields, now)
 
     def files_of_others(self) -> FileContents:
         """Return the files that the other secrets make of this version."""

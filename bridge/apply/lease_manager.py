@@ -39,7 +39,7 @@ from bridge.errors import (
     VaultError,
     VaultRefused,
 )
-from bridge.model.content.flaws import DamageSign, describe_flaws
+from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
@@ -321,8 +321,6 @@ class LeaseManager:
             has_sound_one = any(generation.flaws is None for generation in generations)
             if has_sound_one and not is_template_in_use(action.content, generations):
                 raise VaultRefused(Reason.TEMPLATE_FAILED, describe_flaws(broken))
-        # A template that indents a block, or escapes its lines, does so on purpose.
-        flaws = [flaw for flaw in flaws if flaw.sign != DamageSign.REFORMATTED]
         return Damage(flaws=flaws, is_warned_of=True)
 
     # --- existing generations ---------------------------------------------------------------------

@@ -182,9 +182,9 @@ def _damage_to_lines(before: bytes, body: bytes, after: bytes) -> DamageSign | N
         return DamageSign.SHARED_LINE
     if before and not last:
         return DamageSign.SHARED_LINE  # as from an indented line in a template's loop
-    if last or not all(line.strip() for line in lines[1:]):
-        return DamageSign.REFORMATTED
-    return None
+    if not all(line.strip() for line in lines[1:]):
+        return DamageSign.UNREADABLE  # OpenSSL takes what precedes an empty line for headers
+    return DamageSign.REFORMATTED if last else None
 
 
 def _decode(text: bytes, label: bytes) -> bytes | None:

@@ -94,6 +94,16 @@ def test_a_new_template_that_breaks_the_file_is_not_rolled_out(is_resync):
     assert bench.values == [OLD.cert + OLD.key]
 
 
+def test_a_template_may_escape_the_lines_but_a_writer_may_not():
+    bench = serving()
+    bench.rotate("tls", key=OLD.key.replace("\n", "\\n"))
+    assert shown(bench) == HELD
+    bench.configure(secrets=(tls("{{ key | replace('\\n', '\\\\n') }}"),))
+    bench.restart()
+    bench.rotate("tls", key=NEW.key)
+    assert (shown(bench), bench.values) == (SOUND, [NEW.key.replace("\n", "\\n")])
+
+
 def test_a_file_that_docker_completes_is_not_judged():
     secret = tls()
     secret = replace(secret, content=replace(secret.content, template_driver="golang"))

@@ -140,7 +140,7 @@ BROKEN = {
     "escaped": (CERT.replace("\n", "\\n"), DamageSign.REFORMATTED),
     "on one line": (CERT.replace("\n", " "), DamageSign.REFORMATTED),
     "indented": (textwrap.indent(CERT, "  "), DamageSign.REFORMATTED),
-    "empty lines": (CERT.replace("\n", "\n\n"), DamageSign.REFORMATTED),
+    "empty lines": (CERT.replace("\n", "\n\n"), DamageSign.UNREADABLE),
 }
 
 
