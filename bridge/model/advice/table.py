@@ -477,6 +477,7 @@ _STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
         USE_ALIAS_IN_STACK_FILE,
         Step("let the bridge take it over", Command("adopt")),
         Step("list the service in the secret's `services`"),
+        Step("rename the entry", when="that Docker secret is unrelated"),
     ),
     Reason.NOT_OWNED: (Step("take it out of the service, or configure another `target`"),),
     Reason.CONTENT_DIFFERS: (Step("find out who created it"), replace(_NEW_VERSION, then=True)),
