@@ -8,7 +8,8 @@ exactly as with ``kind: server``: an exit with 0 is a failure. A service is *of 
 if one of these holds:
 
 1. A slot had two exits with 0 in a row on the former version, each within ten minutes of its start.
-   One is enough after the rollback from a failed version, whose failure counts as the first.
+   The bridge's own updates do not reset that count. The second exit may be on the new version, if
+   no task ran in between. After a rollback, the failure that caused it counts as the first.
 2. Its restart delay is ten minutes or more, and a task has exited with 0.
 3. It was of unknown kind, and nothing has shown its kind since. A new version changes nothing.
 
@@ -20,6 +21,7 @@ writes the label that records which services are of unknown kind.
 
 from __future__ import annotations
 
+from itertools import pairwise
 from math import inf
 
 from bridge.model.stored.marks import FAILURE_CAUSES
@@ -67,19 +69,42 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
         return inf
 
     history = TaskHistory.of(service, tasks)
-    # A rollout and its rollback push the exit before them out of Swarm's task history. Until
-    # the next rollout, one exit must still count as a failure, so that the verdict is withdrawn.
-    needed = 1 if is_leaving and _is_rolled_back_from_failure(service, swarm) else 2
+    # A rollout and its rollback push the exit before them out of Swarm's task history. Until the
+    # next rollout, one exit must still count as a failure, so that the verdict is withdrawn.
+    is_next_try = is_leaving and _is_rolled_back_from_failure(service, swarm)
+    is_continued = is_next_try or _has_rollout_only_repeated_an_exit(history, swarm)
+    needed = 1 if is_continued else 2
     exited_at = max(
         (_last_repeated_exit_at(slot, service, needed) for slot in history.slots), default=0.0
     )
-    if not (was_unknown or (exited_at and _are_exits_normal_behaviour(service, swarm, is_leaving))):
+    is_usual = is_continued or _are_exits_normal_behaviour(service, swarm, is_leaving)
+    if not (was_unknown or (exited_at and is_usual)):
         return 0.0
 
     running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
     up_since = min((task.seen for task in running), default=inf)
     # An old task may live on open connections, so another slot's exits restart the ten minutes.
     return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
+
+
+def _has_rollout_only_repeated_an_exit(history: TaskHistory, swarm: SwarmView) -> bool:
+    """Return whether the open rollout found a service between two runs, and started another.
+
+    The last task before the rollout and its first task have then both exited with 0, each within
+    ten minutes. So does a new loop that had run only once.
+    """
+    service = history.service
+    record = swarm.latest_rollout_record(service)
+    if record is None or record.done or record.back or not record.unhealthy:
+        return False
+    for slot in history.slots:
+        runs = slot.runs(service.restart_delay)
+        short = {run.task.id for run in runs if run.seconds < RECENT_FAILURE_SECONDS}
+        for before, after in pairwise(slot.tasks_with_outcome(EXIT_OUTCOMES)):
+            spans_update = bool(after.secret_ids - before.secret_ids)
+            if spans_update and {before.id, after.id} <= short:
+                return True
+    return False
 
 
 def _is_rolled_back_from_failure(service: Service, swarm: SwarmView) -> bool:

@@ -223,12 +223,17 @@ def test_such_a_doubt_outlasts_the_removal_of_another_service():
     assert day.version(2).unconfirmed.services == {"cat"}
 
 
-def with_a_loop_that_has_run_once(action="pause", history=5):
+def with_a_loop_that_has_run_once(action="pause", history=5, *, is_proved=True):
     day = Day()
-    secrets = references(day.swarm.service(day.api)["Spec"])
     day.swarm.remove_service(day.api)
+    if not is_proved:
+        day.swarm.remove_unused_secrets()
+        day.restart()
+        day.seconds_pass(8)
     day.swarm.keep_history(history)
     day.swarm.workers["api"] = 3
+    file = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
+    secrets = [{"File": file, "SecretID": day.version(1).id, "SecretName": "db_v1"}]
     update = {"Order": "stop-first", "Monitor": 5 * NANO}
     day.api = day.swarm.deploy(
         "api", 1, action, secrets=secrets, restart={"Delay": 300 * NANO}, **update
@@ -238,16 +243,18 @@ def with_a_loop_that_has_run_once(action="pause", history=5):
     return day
 
 
-@pytest.mark.parametrize("history", [2, 5])
-def test_a_rollback_does_not_reset_the_count_of_exits(history):
-    day = with_a_loop_that_has_run_once(history=history)
+@pytest.mark.parametrize("is_proved", [False, True])
+@pytest.mark.parametrize(("history", "sent"), [(5, ["right"]), (2, ["right", "db1", "right"])])
+def test_the_bridges_updates_do_not_reset_the_count_of_exits(history, sent, is_proved):
+    day = with_a_loop_that_has_run_once(history=history, is_proved=is_proved)
     day.vault.write("db", "right")
-    day.seconds_pass(200)
-    assert [value for _, value in day.sent] == ["right", "db1", "right"]
+    day.seconds_pass(130)
+    assert [value for _, value in day.sent] == sent
+    assert (Event.SET_ASIDE in day.events) == ("db1" in sent)
     assert day.status()[1].reason == Reason.KIND_UNKNOWN
     day.assert_unconfirmed()
     day.declare(ServiceKind.WORKER)
-    assert day.awaits_freed_value() == (1, [1])
+    day.until(lambda: day.document().former == "unused", 20)
 
 
 def test_such_a_loop_is_not_tried_for_ever_on_a_value_that_crashes():
