@@ -36,10 +36,12 @@ _AFTERMATH = 40
 REPLICAS = 2
 UPDATE = {"Order": "start-first", "Delay": 10 * _NANO, "Monitor": 5 * _NANO}
 HEALTH = {
-    # Later probes pause, which halves their cost: forty services would need forty a second.
-    "Test": ["CMD-SHELL", "test ! -e /told || exec sleep 2; : >/told"],
+    # Later probes pause, since forty a second would take a whole processor. One long try needs as
+    # much time to fail as three of 5 s, so the proof lasts as long as with those.
+    "Test": ["CMD-SHELL", "test ! -e /told || exec sleep 10; : >/told"],
     "Interval": 2 * _NANO,
-    "Timeout": 5 * _NANO,
+    "Timeout": 19 * _NANO,
+    "Retries": 1,
 }
 TYPO = "typo"
 COMMAND = ["sh", "-c", f"grep -q {TYPO} /run/secrets/db && exit 1\n{SERVER}"]
