@@ -170,6 +170,17 @@ def test_all_users_of_a_tie_are_named_and_none_gets_a_lock(shop, issue):
     assert [shop.accepts(login) for login in logins] == [False, True] * 3
 
 
+@pytest.mark.parametrize("shop", ["postgresql"], indirect=True)
+def test_the_user_of_a_role_with_a_similar_name_gets_no_lock(shop, vault, issue):
+    shop.script("setup")
+    role = vault.get(f"database/roles/{DATABASE}")
+    fields = ("db_name", "creation_statements", "revocation_statements")
+    vault.put(f"database/roles/{DATABASE}_jobs", **{field: role[field] for field in fields})
+    vault.put(f"database/config/{DATABASE}", allowed_roles=f"{DATABASE},{DATABASE}_jobs")
+    (user, _), _ = issue(role=f"{DATABASE}_jobs")
+    assert f'"{user}" NOLOGIN' not in shop.script("setup")
+
+
 def _add_health_check(shop, password):
     """MariaDB's image creates these accounts, with another password on each volume."""
     for host in ("127.0.0.1", "::1", "localhost"):

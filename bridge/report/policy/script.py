@@ -78,7 +78,7 @@ is_stored() {
   stored=$(vault read -format=json "$path" 2>/dev/null) || return 1
   stored=$(printf %s "$stored" | tr -d ' \\n')
   for field; do
-    case $stored in '' | *"$field"[,}]*) ;; *) return 1 ;; esac
+    case $stored in '' | *"$field,"* | *"$field}"*) ;; *) return 1 ;; esac
   done
 }
 read_back() {  # read_back [FIELD_AS_JSON...]
