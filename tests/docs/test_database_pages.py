@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from contextlib import closing
 from functools import partial
+from itertools import chain
 
 import psycopg
 import pytest
@@ -240,3 +242,49 @@ def test_nothing_is_left_of_the_former_password(quick, clean):
         eventually(lambda: "db_password" not in reader.follow("docker secret ls"))
         assert list(quick.engine.references("shop_api")) == ["shop_dsn"]
         assert {task["ID"] for task in quick.engine.tasks("shop_api")} == tasks
+
+
+_MAY_LOG_IN = "SELECT rolname FROM pg_roles WHERE rolcanlogin AND rolname ~ '^v-'"
+_SIBLINGS = ("a", "b", "c", "d")
+_SIBLING_ENTRY = """\
+  %s:
+    database: {mount: database, role: shop}
+    format: json
+    lease: {rotate_on: {mount: secret, path: rotate/shop}, grace: 1s}
+"""
+
+
+@pytest.mark.acceptance
+def test_a_restore_of_secrets_that_share_a_role(quick, clean):
+    """The advice of the setup script, followed as printed beside a running bridge."""
+
+    def users():
+        status = json.loads(reader.follow("vault-bridge status --vault --json || true"))
+        return {each["name"]: [e["user"] for e in each["leases"]] for each in status["secrets"]}
+
+    with closing(Reader(quick, clean, "a", "shop")) as reader:
+        _, first, second, *_ = sections(_DYNAMIC)
+        reader.follow(script_of(_DYNAMIC, first, second))
+        config = quick.config.read_text().replace("# custody", "custody")
+        quick.config.write_text(config + "".join(_SIBLING_ENTRY % name for name in _SIBLINGS))
+        reader.follow("vault-bridge policy --commands | sh")
+        reader.start_bridge()
+        eventually(lambda: all(users()[name] for name in _SIBLINGS))
+        before = users()
+        reader.follow("pg_dumpall --roles-only > roles.sql")
+        reader.follow("vault-bridge rotate a; vault-bridge rotate c")
+        revoked = {*before["a"], *before["c"]}
+        eventually(lambda: revoked.isdisjoint(chain(*clean.rows(_MAY_LOG_IN))))
+        eventually(lambda: revoked.isdisjoint(chain(*users().values())))
+        in_use = set(chain(*users().values()))
+
+        output = reader.follow("psql --quiet --file roles.sql 2>/dev/null; sh setup.sh")
+        assert not any(f'"{user}" NOLOGIN' in output for user in in_use)
+        advice = r"WARNING: it is uncertain.*\n.*\n((?:  .*\n)+).*\n  (.*)\n"
+        names, statement = re.search(advice, output).groups()
+        listed = reader.follow(re.search("  (vault-bridge status .*)", output)[1])
+        assert {name for name in names.split() if name not in listed} == revoked
+        for name in revoked:
+            reader.follow(f"psql <<'SQL'\n{statement.replace('USERNAME', name)}\nSQL")
+        assert set(chain(*clean.rows(_MAY_LOG_IN))) == in_use
+        assert "uncertain" not in reader.follow("sh setup.sh")

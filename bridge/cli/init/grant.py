@@ -266,20 +266,26 @@ def open_vault_setup(
             ca=data,
             unreadable=unreadable,
         )
-        if unreadable and ROLE_ID in missing and not force and admin.role_id(role):
-            raise ConflictsWithExisting(
-                f"{role} exists, and your token may not read {unreadable[0].path} to compare it",
-                hint="if another bridge uses it, choose another `instance`. Otherwise"
-                " overwrite it with --force. Nothing was written",
-            )
-        if grant.other and not force:
-            raise ConflictsWithExisting(
-                "Vault has different settings: "
-                + "; ".join(f"{write.path} ({', '.join(f)})" for write, f in grant.other),
-                hint="if another bridge uses it, choose another `instance`. Otherwise"
-                " overwrite it with --force. Nothing was written",
-            )
+        if not force:
+            _refuse_to_overwrite(grant)
         yield grant
+
+
+def _refuse_to_overwrite(grant: PendingVaultSetup) -> None:
+    """Raise ``ConflictsWithExisting`` if a write may replace the settings of another bridge."""
+    if grant.other:
+        paths = (f"{write.path} ({', '.join(fields)})" for write, fields in grant.other)
+        conflict = f"Vault has different settings: {'; '.join(paths)}"
+    elif grant.unreadable and ROLE_ID in grant.missing and grant.admin.role_id(grant.role):
+        path = grant.unreadable[0].path
+        conflict = f"{grant.role} exists, and your token may not read {path} to compare it"
+    else:
+        return
+    raise ConflictsWithExisting(
+        conflict,
+        hint="if another bridge uses it, choose another `instance`. Otherwise"
+        " overwrite it with --force. Nothing was written",
+    )
 
 
 @contextmanager
