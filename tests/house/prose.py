@@ -1,4 +1,4 @@
-"""Finds broken links in the documents; ``python -m tests.house.prose`` prints them."""
+"""Finds broken links to the documents; ``python -m tests.house.prose`` prints them."""
 
 from __future__ import annotations
 
@@ -14,6 +14,12 @@ _FENCED = r"^ *(`{3,})[^\n]*\n.*?^ *\1 *$"
 _BLOCK = re.compile(_FENCED, re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"\]\((?![a-z]+:)([^)#\s]*)(?:#([^)\s]+))?\)")
 _HEADING = re.compile(r"^#{1,6} (.+)$", re.MULTILINE)
+_PAGE_PATH = re.compile(
+    r"(?:docs/|(?=(?:tutorial|how-to|reference|explanation|design)/))([\w./-]+\.md)(?:#([\w-]+))?"
+)
+"""A page's path in the repository, or below ``docs/`` as in a step of the bridge's advice."""
+_SHIPPED = ("bridge", "compose", "config", "demo", "image", "docs/man")
+"""The folders whose messages, alerts and generated files send users to a page."""
 
 
 def links(page: Path) -> Iterator[tuple[int, str]]:
@@ -26,6 +32,22 @@ def links(page: Path) -> Iterator[tuple[int, str]]:
             yield line, f"there is no {link[1]}"
         elif link[2] and target.suffix == ".md" and link[2] not in _anchors(target):
             yield line, f"{link[1] or page.name} has no heading #{link[2]}"
+
+
+def named_pages(file: Path) -> Iterator[tuple[int, str]]:
+    """Yield the pages and headings that a source file names, and that do not exist."""
+    for number, line in enumerate(file.read_text(errors="replace").splitlines(), start=1):
+        for path, anchor in _PAGE_PATH.findall(line):
+            target = ROOT / "docs" / path
+            if not target.exists():
+                yield number, f"there is no docs/{path}"
+            elif anchor and anchor not in _anchors(target):
+                yield number, f"docs/{path} has no heading #{anchor}"
+
+
+def _shipped_files() -> list[Path]:
+    files = (file for folder in _SHIPPED for file in (ROOT / folder).rglob("*"))
+    return sorted(file for file in files if file.is_file() and file.suffix != ".pyc")
 
 
 @cache
@@ -51,6 +73,9 @@ def complaints() -> Iterator[str]:
     for page in sorted(pages):
         for line, complaint in links(page):
             yield f"{page.relative_to(ROOT)}:{line}: {complaint}"
+    for file in _shipped_files():
+        for line, complaint in named_pages(file):
+            yield f"{file.relative_to(ROOT)}:{line}: {complaint}"
     yield from _unlisted_pages()
 
 
