@@ -315,9 +315,15 @@ def _commands() -> Iterator[str]:
         " replaces it where the two contradict each other, and reports that."
     )
     shown: dict[str, dict[str, str]] = {}
-    for name, command in all_commands().items():
+    commands = all_commands()
+    # `database leave` takes the options of `database setup`, so it comes second.
+    for name in sorted(commands, key=lambda name: name.replace(" leave", " setup leave")):
+        command = commands[name]
         yield ""
         yield f"## `vault-bridge {name}`"
+        yield ""
+        arguments = command.collect_usage_pieces(click.Context(command))
+        yield f"Usage: `vault-bridge {name} {' '.join(arguments)}`"
         yield ""
         yield from (line.strip() for line in (command.help or "").strip().splitlines())
         yield ""
@@ -379,10 +385,20 @@ def _option_rows(parameters: Sequence[click.Parameter]) -> dict[str, str]:
         if not isinstance(option, click.Option):
             continue
         names = ", ".join(f"`{name}`" for name in option.opts)
-        value = f" `{option.make_metavar(click.Context(cli))}`" if not option.is_flag else ""
+        value = "" if option.is_flag else f" {_option_value(option)}"
         default = f" Default: `{option.default}`." if option.show_default else ""
         rows[names] = f"| {names}{value} | {option.help}{default} |"
     return rows
+
+
+def _option_value(option: click.Option) -> str:
+    """Return an option's placeholder, or its choices, for a table's cell."""
+    metavar = option.make_metavar(click.Context(cli))
+    if "|" not in metavar:
+        return f"`{metavar}`"
+    # Within backticks, GitHub needs a bar escaped, and MkDocs would show the backslash.
+    equals = "=" if metavar.startswith("[=") else ""
+    return r"\|".join(f"`{equals}{choice}`" for choice in metavar.strip("[=]").split("|"))
 
 
 if __name__ == "__main__":

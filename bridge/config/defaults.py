@@ -34,7 +34,7 @@ class Defaults(Model):
     """Owner and mode for the files of all listed services. Without it, existing files keep theirs.
     """
     lease: Lease | None = None
-    """`lease` of all secrets from `database` and `static`."""
+    """`lease` of all secrets from `database`, `static`, `leased` and `pki`."""
     alias: bool = False
     """`alias` of all secrets and trees."""
 

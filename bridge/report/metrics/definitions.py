@@ -92,7 +92,7 @@ VAULT_REQUESTS = _metric_of_every_bridge(
 )
 ENGINE_REQUESTS = _metric_of_every_bridge(
     "engine_requests_total",
-    "Requests to the Docker engine, by the same outcomes.",
+    "Requests to the Docker engine, by the outcomes of vault_bridge_vault_requests_total.",
     "outcome",
     kind=MetricType.COUNTER,
 )
@@ -119,7 +119,8 @@ WATCH_PERIOD = _leader_only_metric(
 )
 WATCH_PERIOD_WANTED = _leader_only_metric(
     "watch_period_wanted_seconds",
-    "The same as poll.interval requires; equal to the actual one where that is auto.",
+    "Time between two requests for one path of Vault that poll.interval asks for; with auto, the"
+    " actual time.",
 )
 CREDENTIAL_EXPIRES = _leader_only_metric(
     "credential_expires_timestamp_seconds",
@@ -206,7 +207,8 @@ LAG = _leader_only_metric(
 )
 ROTATION_LAG = _leader_only_metric(
     "rotation_lag_seconds",
-    "The same over all secrets, by stage: mirrored, first_task, last_task.",
+    "Seconds from Vault's created_time of a version to each stage, over all secrets: mirrored,"
+    " first_task, last_task.",
     "stage",
     kind=MetricType.HISTOGRAM,
 )
