@@ -8,10 +8,13 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
-from bridge.report.vault_status.advice import to_do
+from bridge.report.vault_status.advice import RequestPath, to_do
 from tests.support.builders import wanted
-from tests.unit.report.test_advice_and_rows import REQUESTS, held
+from tests.unit.report.row_scenes import held
+
+REQUESTS = RequestPath(RequestSettings(), "paris")
 
 _WRITES_A_VALUE = re.compile(r"vault kv (put|patch) secret/apps/db ")
 
