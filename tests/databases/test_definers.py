@@ -140,7 +140,7 @@ def test_the_changelog_closes_an_administrator_without_a_password(shop, issue):
     without_password = f"mariadb --no-defaults -h 127.0.0.1 -P {shop.port} -u vault </dev/null"
     shop.sh(without_password)
 
-    _, advice = blocks(sections("CHANGELOG.md")["0.5.0"])
+    (advice,) = blocks(sections("CHANGELOG.md")["0.5.0"])
     shop.sh(instead(advice, {"| mariadb": f"| {shop.client}", "shop": DATABASE}))
     assert "Access denied" in shop.sh(without_password, code=1)
     assert shop.accepts(login)
