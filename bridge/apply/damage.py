@@ -7,16 +7,16 @@ where the one in use passed that same test. So nothing is held that works in spi
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bridge.apply.contents import FileContents
 from bridge.apply.new_flaws import new_flaws, read_kv_fields
 from bridge.apply.version_reader import ReadVersion
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
-from bridge.model.content.certificates import certificate_flaws, has_pem
+from bridge.model.content.certificates import certificate_flaws, halves_of_pairs, has_pem
 from bridge.model.content.fields import fields_as_strings
 from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
 from bridge.model.content.payload import Concealed, render_files
@@ -72,6 +72,10 @@ class RenderedVersion:
         flaws = certificate_flaws(files, now, beside=self.files_of_others(), former=former_files)
         return [flaw for flaw in flaws if not self._is_intended(flaw, now)]
 
+    def all_flaws(self, now: float) -> list[Flaw]:
+        """Return the flaws of its fields, certificates and keys."""
+        return [*flaws_of(self.fields, self.content, self.files), *self.certificate_flaws(now)]
+
     def _is_intended(self, flaw: Flaw, now: float) -> bool:
         """Return whether it is the template that indents a whole block, or escapes its lines."""
         if flaw.sign != DamageSign.REFORMATTED or self.content.by_file[flaw.file].template is None:
@@ -124,7 +128,7 @@ def assess_damage(
     former = _rendered_as_in_use(version, in_use, former_fields)
     found = version.certificate_flaws(now, former)
     if former:
-        held += _not_in_former_files(found, former.certificate_flaws(now))
+        held += _flaws_that_hold(found, version, former, now)
     else:
         # Its files are unknown, since its template was another. Its fields and its label remain.
         known = _signs_in_fields(former_fields, now)
@@ -135,19 +139,48 @@ def assess_damage(
     return Damage(flaws=flaws + found, held=held, is_warned_of=is_serious and not was_approved)
 
 
+def _flaws_that_hold(
+    found: Sequence[Flaw], version: RenderedVersion, former: RenderedVersion, now: float
+) -> list[Flaw]:
+    """Return those of ``found`` that are new, or else the halves of pairs that another holds."""
+    new = _not_in_former_files(found, former.certificate_flaws(now))
+    return new or list(_halves_left_alone(version, former, now))
+
+
+def _halves_left_alone(
+    version: RenderedVersion, former: RenderedVersion, now: float
+) -> Iterator[Flaw]:
+    """Yield a flaw for each certificate or key whose other half is in a secret that is held.
+
+    Services keep that secret's former file, so this one must not go ahead alone. An unchanged half
+    is held too: its next version is then still compared with the pair that services have.
+    """
+    for content in version.other_contents.values():
+        before = _render(former.fields, content)
+        halves = halves_of_pairs(former.files, before.files) if before else []
+        if before is None or not halves:
+            continue
+        after = _render(version.fields, content)
+        if after is None or _not_in_former_files(after.all_flaws(now), before.all_flaws(now)):
+            yield from (Flaw(sign=DamageSign.HALF_OF_PAIR, file=file) for file in halves)
+
+
+def _render(fields: Fields, content: Content) -> RenderedVersion | None:
+    """Return a version with its files; None if its content is refused."""
+    try:
+        return RenderedVersion(fields=fields, content=content, files=render_files(fields, content))
+    except ContentRefused:
+        return None
+
+
 def _rendered_as_in_use(
     version: RenderedVersion, in_use: SecretVersion, fields: Fields
 ) -> RenderedVersion | None:
     """Return the version in use with its files; None if they were made by other rules."""
     if in_use.shape not in ("", version.content.shape):
         return None
-    try:
-        files = render_files(fields, version.content)
-    except ContentRefused:
-        return None
-    return RenderedVersion(
-        fields=fields, content=version.content, files=files, other_contents=version.other_contents
-    )
+    former = _render(fields, version.content)
+    return replace(former, other_contents=version.other_contents) if former else None
 
 
 def _not_in_former_files(flaws: Sequence[Flaw], former: Sequence[Flaw]) -> list[Flaw]:

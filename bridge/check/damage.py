@@ -16,7 +16,7 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Content, DesiredSecret
 from bridge.model.content.certificates import has_pem
-from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning, flaws_of
+from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.versions.source import Identity
@@ -52,7 +52,7 @@ class DamageCheck:
         version = RenderedVersion(
             fields=fields, content=secret.content, files=files, other_contents=other_contents or {}
         )
-        flaws = [*flaws_of(fields, secret.content, files), *version.certificate_flaws(self._now)]
+        flaws = version.all_flaws(self._now)
         if not (flaws or has_pem(files)):
             return None
         damage: Sequence[Flaw] = ()

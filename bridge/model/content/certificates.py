@@ -43,5 +43,12 @@ def certificate_flaws(
     return list(dict.fromkeys(flaws))
 
 
+def halves_of_pairs(files: Files, other: Files) -> list[str]:
+    """Return those of ``files`` with a certificate whose key is in ``other``, or the reverse."""
+    from bridge.model.content.pairs import files_paired_with  # noqa: PLC0415 - as above
+
+    return files_paired_with(_blocks_by_file(files), _blocks_by_file(other))
+
+
 def _blocks_by_file(files: Files) -> dict[str, list[Block]]:
     return {file: read_blocks(data.reveal()) for file, data in files.items()}

@@ -37,6 +37,7 @@ class DamageSign(Enum):
     KEY_MISMATCHED = "has a private key that does not fit the certificate beside it"
     EXPIRED = "has a certificate that has expired"
     KEY_EXPIRED = "has the private key of a certificate that has expired"
+    HALF_OF_PAIR = "is half of a pair of certificate and key whose other half is held"
 
 
 BROKEN_PEM = frozenset(

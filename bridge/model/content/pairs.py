@@ -81,6 +81,16 @@ def flaws_of_pairs(
     yield from flaws(expired, keys, DamageSign.EXPIRED, DamageSign.KEY_EXPIRED)
 
 
+def files_paired_with(own: BlocksByFile, other: BlocksByFile) -> list[str]:
+    """Return the files in ``own`` with a certificate or key whose other half only ``other`` has."""
+    here, there = _take_inventory(own), _take_inventory(other)
+    keys = {key.public_key for key in there.keys}
+    certified = {certificate.public_key for certificate in (*there.paired, *there.unpaired)}
+    files = [c.file for c in here.unpaired if c.public_key in keys]
+    files += [key.file for key in here.unpaired_keys if key.public_key in certified]
+    return list(dict.fromkeys(files))
+
+
 def _without_their_key(found: _Inventory) -> list[_Certificate]:
     """Return the leaf certificates that lack a key, if a key lacks its certificate too."""
     leaves = [certificate for certificate in found.unpaired if not certificate.is_authority]

@@ -111,3 +111,56 @@ def test_a_file_that_docker_completes_is_not_judged():
     key = '-----BEGIN PRIVATE KEY-----\n{{ secret "key" }}\n-----END PRIVATE KEY-----\n'
     bench.rotate("tls", key=key)
     assert shown(bench) == SOUND
+
+
+def as_two_secrets():
+    secrets = entry("cert", "tls"), entry("key", "tls"), entry("ca", "tls")
+    return Operated(*secrets, tls={"cert": OLD.cert, "key": OLD.key, "ca": ISSUER.cert})
+
+
+def pairs_in_specs(bench):
+    return [set(spec) - {ISSUER.cert} for spec in bench.specs]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"cert": NEW.cert, "key": NEW.key[:100]},
+        {"cert": NEW.cert, "key": "\n"},
+        {"cert": NEW.cert, "key": NEW.key.replace("\n", "\\n")},
+        {"cert": NEW.cert.strip() + ISSUER.cert, "key": NEW.key},
+        {"cert": NEW.cert},
+    ],
+    ids=["cut key", "blank key", "escaped key", "joined chain", "put without the key"],
+)
+def test_no_half_of_a_pair_goes_ahead_while_the_other_is_held(fields):
+    bench = as_two_secrets()
+    bench.vault.put("tls", fields | {"ca": ISSUER.cert})
+    bench.settle()
+    assert pairs_in_specs(bench) == [{OLD.cert, OLD.key}]
+    assert shown(bench, "ca") == SOUND
+    bench.rotate("tls", cert=NEW.cert, key=NEW.key)
+    assert pairs_in_specs(bench) == [{OLD.cert, OLD.key}, {NEW.cert, NEW.key}]
+
+
+def test_nor_does_it_with_a_write_of_its_own():
+    bench = as_two_secrets()
+    bench.rotate("tls", key=NEW.key[:100])
+    bench.rotate("tls", cert=NEW.cert)
+    assert pairs_in_specs(bench) == [{OLD.cert, OLD.key}]
+
+
+def test_a_damaged_ca_does_not_hold_the_pair_beside_it():
+    bench = as_two_secrets()
+    bench.rotate("tls", cert=NEW.cert, key=NEW.key, ca=ISSUER.cert[:300])
+    assert [shown(bench, name) for name in ("cert", "key", "ca")] == [SOUND, SOUND, HELD]
+
+
+def test_halves_whose_spelling_was_approved_rotate_freely():
+    bench = as_two_secrets()
+    bench.rotate("tls", cert=NEW.cert, key=NEW.key.replace("\n", "\\n"))
+    bench.run("approve cert")
+    bench.run("approve key")
+    bench.settle()
+    bench.rotate("tls", cert=THIRD.cert, key=THIRD.key.replace("\n", "\\n"))
+    assert pairs_in_specs(bench)[-1] == {THIRD.cert, THIRD.key.replace("\n", "\\n")}
