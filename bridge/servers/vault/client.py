@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
@@ -18,7 +19,12 @@ from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_path
-from bridge.servers.vault.login_end import LoginEnd, read_certificate_end, read_login_end
+from bridge.servers.vault.login_end import (
+    LoginEnd,
+    ReplacementWatch,
+    read_certificate_end,
+    read_login_end,
+)
 from bridge.servers.vault.session import Session, data_of, error_for_response
 from bridge.servers.vault.static import StaticRoleClient
 from bridge.servers.vault.token_expiry import TokenExpiry
@@ -56,6 +62,7 @@ class Vault:
         self._settings = settings
         self._limit, self._login = shared or _new_login(settings, clock)
         self._owns_login = shared is None
+        self._certificate_watch = ReplacementWatch()
         self._http = Http(settings, self._limit)
         self.namespace = settings.namespace
         self._session = Session(self._http, self._login, settings.namespace)
@@ -205,10 +212,11 @@ class Vault:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
         at = self._session.run_cancellable(self._login.credential_expiry)
         certificate = self._client_certificate_end()
-        # The caller keeps the answer for an hour, too long to tell whether a program is late.
-        if certificate is None or certificate.is_short_lived:
+        # The caller may keep the answer for an hour, too long to tell whether its program is late.
+        if certificate and certificate.needs_program:
             return at
-        return min(certificate.at, at or certificate.at)
+        ends = at, self._certificate_watch.expiry_to_report(certificate, time.time())
+        return min(filter(None, ends), default=None)
 
     def ends_stated_in_files(self) -> list[LoginEnd]:
         """Return the expiry of each certificate or JWT with which the bridge reaches Vault."""

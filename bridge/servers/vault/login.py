@@ -26,7 +26,7 @@ from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
 from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
-from bridge.servers.vault.login_end import LoginEnd, read_login_end
+from bridge.servers.vault.login_end import LoginEnd, ReplacementWatch, read_login_end
 from bridge.servers.vault.token_expiry import (
     TokenExpiry,
     TokenLeftLong,
@@ -176,7 +176,7 @@ class Login:
         """The files whose secret id Vault has reported to have unlimited uses."""
         self._known_end: tuple[Files, LoginEnd] | None = None
         """The expiry of the secret id or token in these files, which Vault forgets with them."""
-        self._first_file_end: float | None = None
+        self._file_watch = ReplacementWatch()
         self._next_try = 0.0
         self.count = 0
         self._lock = threading.RLock()
@@ -447,7 +447,7 @@ class Login:
             VaultError: As ``token``, unless the file states the expiry.
         """
         if self._auth.states_its_expiry:
-            return self._expiry_stated_in_file()
+            return self._file_watch.expiry_to_report(read_login_end(self._auth), time.time())
         if not self._auth.logs_in:
             expiry = self.token_expiry()
             return expiry.at if expiry and not expiry.like_an_agents else None
@@ -463,14 +463,6 @@ class Login:
         return at
 
     credential_end = credential_expiry  # released name
-
-    def _expiry_stated_in_file(self) -> float | None:
-        end = read_login_end(self._auth)
-        if end is None:
-            return None
-        self._first_file_end = self._first_file_end or end.at
-        was_replaced = end.at > self._first_file_end
-        return None if end.is_left_to_program(time.time(), was_replaced=was_replaced) else end.at
 
     def _past_end(self, files: Files) -> LoginEnd | None:
         """Return the expiry of the credential in ``files``, if it is known and has passed."""

@@ -2,7 +2,8 @@
 
 A certificate that lasts a year gets a warning in its last week. A JWT that lasts ten minutes is in
 its last week all its life, so some program must be replacing it. It gets a warning only once that
-program is late.
+program is late. A certificate for a day may be either, so it gets a warning until the bridge has
+seen it replaced.
 """
 
 from __future__ import annotations
@@ -19,6 +20,9 @@ from bridge.runtime.text_files import decode, read_bytes
 
 SHORT_LIFETIME = 7 * 86400.0
 """Seconds; a credential with a shorter lifetime would be about to expire all its life."""
+
+_SHORTEST_BY_HAND = 16 * 3600.0
+"""Seconds; nobody replaces a credential by hand that does not last from evening to morning."""
 
 _LATE_SHARE = 1 / 6
 """The last part of a short lifetime. Most programs replace a credential after 50 to 80 % of it."""
@@ -47,13 +51,20 @@ class LoginEnd:
 
     @property
     def is_short_lived(self) -> bool:
-        """Whether a program presumably replaces the credential."""
+        """Whether the credential is too short-lived for a warning in its last week."""
         return self.lifetime < SHORT_LIFETIME
 
+    @property
+    def needs_program(self) -> bool:
+        """Whether the credential is too short-lived to be replaced by hand."""
+        return self.lifetime < _SHORTEST_BY_HAND
+
     def is_left_to_program(self, now: float, *, was_replaced: bool = False) -> bool:
-        """Return whether the credential is short-lived, and its replacement is not yet late."""
-        share = _LATE_SHARE_ONCE_REPLACED if was_replaced else _LATE_SHARE
-        return self.is_short_lived and self.at - now > self.lifetime * share
+        """Return whether the credential is short-lived, and a program replaces it in time."""
+        left = self.at - now
+        if was_replaced:
+            return self.is_short_lived and left > self.lifetime * _LATE_SHARE_ONCE_REPLACED
+        return self.needs_program and left > self.lifetime * _LATE_SHARE
 
     def text(self, now: float) -> str:
         """Return "the bridge's JWT expires at ...", or "expired at"."""
@@ -66,6 +77,21 @@ class LoginEnd:
         if self.is_short_lived:
             return f"see that a program keeps {self.file} fresh"
         return f"put a fresh one into {self.file}"
+
+
+class ReplacementWatch:
+    """Notices whether the credential in one file gets replaced."""
+
+    def __init__(self) -> None:
+        self._first_end: float | None = None
+
+    def expiry_to_report(self, end: LoginEnd | None, now: float) -> float | None:
+        """Return the expiry of the file's credential; None if a program replaces it in time."""
+        if end is None:
+            return None
+        self._first_end = self._first_end or end.at
+        was_replaced = end.at > self._first_end
+        return None if end.is_left_to_program(now, was_replaced=was_replaced) else end.at
 
 
 def read_login_end(auth: Auth) -> LoginEnd | None:

@@ -43,11 +43,12 @@ def write_jwt(file, claims):
     [
         (-YEAR, 20 * HOUR, 20),
         (-HOUR, YEAR, 8760),
-        (-16 * HOUR, 8 * HOUR, None),
-        (-22 * HOUR, 2 * HOUR, 2),
+        (-30, 20 * HOUR, 20),
+        (-8 * HOUR, 4 * HOUR, None),
+        (-11 * HOUR, HOUR, 1),
         (-25 * HOUR, -HOUR, -1),
     ],
-    ids=["near its end", "fresh", "short-lived", "not replaced", "expired"],
+    ids=["near its end", "fresh", "perhaps by hand", "short-lived", "not replaced", "expired"],
 )
 def test_an_end_is_reported_unless_a_program_has_time_left(file, method, start, end, hours):
     if method == "cert":
@@ -67,6 +68,19 @@ def test_a_program_that_has_replaced_the_file_before_may_be_later(file):
             issue_between(file, (left - 24) * HOUR, left * HOUR + 60 * len(reported))
             reported.append(hours_left(vault))
     assert reported == [2, None, 1]
+
+
+@pytest.mark.parametrize("is_login", [True, False])
+def test_a_certificate_for_a_day_is_reported_until_it_was_seen_replaced(file, is_login):
+    settings = settings_of(JwtLogin("r", "/none"), cert_file=str(file))
+    if is_login:
+        settings = settings_of(CertLogin("r", str(file), str(file)))
+    with closing(Vault(settings)) as vault:
+        reported = []
+        for left in (20, 24):
+            issue_between(file, (left - 24) * HOUR, left * HOUR)
+            reported.append(hours_left(vault))
+    assert reported == [20, None]
 
 
 @pytest.mark.parametrize(
