@@ -61,8 +61,10 @@ def command_warnings(
     if request.do == RequestCommand.ROTATE and request.at_once and not request.first:
         yield from _down_node_warnings(name, versions, swarm)
     if request.do == RequestCommand.ROLLBACK:
-        yield from _rollback_warnings(requested_rollback_target(versions, request), swarm)
-        yield from _former_issuer_warnings(requested_rollback_target(versions, request), versions)
+        target = requested_rollback_target(versions, request)
+        yield from _rollback_warnings(target, swarm)
+        yield from _replaced_without_services_warnings(target, versions, swarm)
+        yield from _former_issuer_warnings(target, versions)
     elif request.do in (RequestCommand.RESUME, RequestCommand.RETRY):
         yield from describe_remaining_quarantine(request, versions, swarm, spelling=spelling)
 
@@ -163,6 +165,23 @@ def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Itera
         yield (
             f"{version.docker_name} is {version.deletion} in Vault, so somebody may want nobody to"
             " have it: make sure that its value is still valid, and has not leaked."
+        )
+
+
+def _replaced_without_services_warnings(
+    version: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
+    """Yield a warning if ``wait`` may have freed the rollback target, which has no label for it."""
+    if version is None or version.leased or version.declared_unused_at:
+        return
+    newest = versions[0]
+    if newest.counts_as_working or version.id in swarm.services_by_secret:
+        return  # the label would have come, or the value was never free
+    users = (service for v in versions for service in swarm.services_by_secret.get(v.id, ()))
+    if version.counts_as_working and all(service.created > newest.created for service in users):
+        yield (
+            f"The services that had {version.docker_name} are gone, so `wait` may have reported it"
+            " as no longer needed: make sure that its value is still valid."
         )
 
 
