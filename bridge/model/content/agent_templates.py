@@ -112,7 +112,9 @@ def _pki_section(mount: str, role: str, issuer: str | None, parameters: dict[str
     if not parameters.keys() & {"common_name", *_PKI_LISTS}:
         keys["common_name"] = "NAME"  # the template computes it
     for name, value in parameters.items():
-        if name in _PKI_TEXTS:
+        if name == "ttl" and value.isdigit():
+            keys[name] = f"{value}s"  # the bridge takes no duration without a unit
+        elif name in _PKI_TEXTS:
             keys[name] = _yaml_text(value)
         elif name in _PKI_LISTS:
             keys[name] = f"[{', '.join(_yaml_text(item.strip()) for item in value.split(','))}]"

@@ -34,6 +34,11 @@ def advised_source(call, body):
             "pki: {mount: pki, role: web, common_name: a.example.net, ttl: 24h}",
         ),
         (
+            'secret "pki/issue/web" "common_name=a" "ttl=3600"',
+            "{{ .Data.certificate }}",
+            "pki: {mount: pki, role: web, common_name: a, ttl: 3600s}",
+        ),
+        (
             'pkiCert "eu/pki/issuer/b/issue/web" "alt_names=*.a.net,b.net"',
             "{{ .Cert }}",
             'pki: {mount: eu/pki, role: web, issuer_ref: b, alt_names: ["*.a.net", b.net]}',
