@@ -42,7 +42,7 @@ def test_a_certificate(lab, tmp_path):
         )
         lab.secret("db", {})
 
-        issue_between(file, -YEAR, 20 * HOUR, authority.file)
+        issue_between(file, -30, 20 * HOUR, authority.file)
         (warning,) = (f for f in vault_findings(lab) if f["level"] == "warning")
         assert "login certificate expires at" in warning["message"]
         assert str(file) in warning["message"]
