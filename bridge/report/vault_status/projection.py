@@ -571,6 +571,7 @@ class _SecretStatusBuilder:
             in_specs=self._names_of(swarm.services_by_secret),
         )
         summary += wording.hidden_failures_suffix(condition)
+        summary += wording.damage_suffix(condition, current.flaws if current else None)
         summary += (
             wording.overdue_suffix(status)
             + wording.valid_certificates_suffix(status)

@@ -167,6 +167,12 @@ def hidden_failures_suffix(condition: Condition) -> str:
     return f"; {abbreviated_list(names)} {'are' if names[1:] else 'is'} failing"
 
 
+def damage_suffix(condition: Condition, flaws: str | None) -> str:
+    """Return a summary's suffix on a version that looks damaged and is not held; may be empty."""
+    is_warned_of = (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_DAMAGED)
+    return f"; the new value looks damaged: {flaws}" if is_warned_of and flaws else ""
+
+
 def credential_warnings_suffix(condition: Condition) -> str:
     """Return a suffix for a secret's summary line that warns about its credentials; may be empty.
 

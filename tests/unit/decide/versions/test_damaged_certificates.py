@@ -6,6 +6,7 @@ import pytest
 
 from bridge.model.configuration.desired import Format
 from bridge.model.reasons import Reason, State
+from bridge.report.vault_status.projection import build_status_documents
 from tests.model.harness.operated import Operated, entry
 from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, THIRD
 
@@ -79,6 +80,8 @@ def test_without_a_readable_predecessor_it_is_only_warned_of():
     bench.vault.delete("tls", 1)
     bench.settle()
     assert (shown(bench), bench.values) == (WARNED, [NEW.cert + OLD.key])
+    status = build_status_documents(bench.desired, bench.look_at_all(), bench.plan)
+    assert "does not fit the private key" in status.documents["secrets/tls"].summary  # for `wait`
 
 
 @pytest.mark.parametrize("is_resync", [False, True])
