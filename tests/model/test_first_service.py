@@ -10,25 +10,12 @@ from bridge.decide.rollout.first_service import FirstServices
 from tests.model.harness.runs import in_batches, run, run_batch
 from tests.model.models.deploy_models import Deploys
 from tests.model.models.files_model import Files
+from tests.model.models.first_service import starting_with_one
 from tests.model.models.kinds import Kinds
 from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import LeasedModel
-from tests.model.test_many_groups import ManyGroups
 
-
-def starting_with_one(model):
-    """Return the model with the key set. A seed draws the same steps as without it."""
-
-    class StartsWithOne(model):
-        def begin(self, *arguments, in_flight, **choices):
-            super().begin(*arguments, in_flight=max(2, in_flight), **choices)
-            self.configure_rollout(starts_with_one=True)
-
-    StartsWithOne.__name__ = f"starting_with_one({model.__name__})"
-    return StartsWithOne
-
-
-MODELS = [Model, Deploys, Files, Kinds, LeasedModel, ManyGroups]
+MODELS = [Model, Deploys, Files, Kinds, LeasedModel]
 
 
 @pytest.mark.parametrize("model", MODELS)

@@ -24,6 +24,7 @@ from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import ids
 from tests.model.judges.shortcuts import REUSED
+from tests.model.models.first_service import starting_with_one
 from tests.model.models.stack import Stack
 from tests.support.builders import wanted
 from tests.support.fakes import LATE, POISON
@@ -274,3 +275,12 @@ def test_random_examples(seed):
 @in_batches
 def test_many_random_examples(batch):
     run_batch(ManyGroups, batch, examples=120, steps=40)
+
+
+def test_a_random_example_that_starts_with_one():
+    run(starting_with_one(ManyGroups), 0, steps=20)
+
+
+@in_batches
+def test_many_random_examples_that_start_with_one(batch):
+    run_batch(starting_with_one(ManyGroups), batch, examples=60, steps=30)

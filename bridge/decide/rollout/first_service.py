@@ -68,8 +68,8 @@ class FirstServices:
         if version.id not in self._has_finished:
             # A service that was skipped has kept its tasks, and may not take the file that changed.
             self._has_finished[version.id] = any(
-                version.has_baked(service_id) and not record.skipped
-                for service_id, record in version.records.items()
+                version.has_baked(service_id) and version.service_updated_at(service_id) is not None
+                for service_id in version.about
             )
         return self._has_finished[version.id]
 

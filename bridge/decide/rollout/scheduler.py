@@ -38,29 +38,19 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     Each update is a ``Chain``: a sequence of actions that first writes the rollout records, and
     then updates the service.
     """
-    in_flight = _service_ids_in_flight(rollouts, context)
-    repairs = _service_ids_under_repair(in_flight, rollouts)
-    limit = _in_flight_limit(rollouts, context)
+    places = _Places(rollouts, context)
     own, earlier = _bridge_service_and_services_due_before_it(rollouts, context)
     awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
-    starts_with_one = context.rollout.starts_with_one
-    first_services = FirstServices(
-        rollouts if ready and starts_with_one else (), in_flight, _unanswered_service_ids(context)
-    )
 
     chains: list[Chain] = []
     for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
         if rollout is own and awaited:
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
         else:
-            why = _why_waiting_for_max_in_flight(
-                rollout, repairs if _is_next_update_a_repair(rollout) else in_flight, limit
-            )
-            if not why and starts_with_one and _is_next_update_routine(rollout):
-                why = first_services.why_waiting(rollout) or ""
-            if why and rollout.service.id not in in_flight:
+            why = places.why_waiting(rollout)
+            if why and rollout.service.id not in places.in_flight:
                 rollout.queue_position = _update_priority(rollout, first)
         if why:
             rollout.defer_changes(
@@ -68,13 +58,46 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             )
         elif chain := _actions_to_update_service(rollout):
             chains.append(chain)
-            if rollout.service.id in context.desired.unreviewed:
-                continue  # the update will be dropped, and must not keep a place for ever (I8)
-            in_flight.add(rollout.service.id)
-            if _is_next_update_a_repair(rollout):
-                repairs.add(rollout.service.id)
-            first_services.add_update(rollout)
+            places.take(rollout)
     return tuple(chains)
+
+
+class _Places:
+    """The updates that are in flight, including those that this decision sends.
+
+    Attributes:
+        in_flight: Ids of the services that count towards ``max_in_flight``.
+    """
+
+    def __init__(self, rollouts: Sequence[ServiceRollout], context: Context) -> None:
+        self.in_flight = _service_ids_in_flight(rollouts, context)
+        self._repairs = _service_ids_under_repair(self.in_flight, rollouts)
+        self._limit = _in_flight_limit(rollouts, context)
+        self._first_services: FirstServices | None = None
+        if context.rollout.starts_with_one:
+            unanswered = _unanswered_service_ids(context)
+            self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
+
+    def why_waiting(self, rollout: ServiceRollout) -> str:
+        """Return why a service's next update waits for other updates; empty if it does not."""
+        if _never_waits(rollout):
+            return ""
+        if _is_next_update_a_repair(rollout):
+            return _why_waiting_for_max_in_flight(rollout, self._repairs, self._limit)
+        why = _why_waiting_for_max_in_flight(rollout, self.in_flight, self._limit)
+        if why or self._first_services is None:
+            return why
+        return self._first_services.why_waiting(rollout) or ""
+
+    def take(self, rollout: ServiceRollout) -> None:
+        """Count the update that this decision sends to a service."""
+        if rollout.service.id in rollout.context.desired.unreviewed:
+            return  # the update will be dropped, and must not keep a place for ever (I8)
+        self.in_flight.add(rollout.service.id)
+        if _is_next_update_a_repair(rollout):
+            self._repairs.add(rollout.service.id)
+        if self._first_services:
+            self._first_services.add_update(rollout)
 
 
 def _services_to_update_before_bridge(
@@ -115,11 +138,6 @@ def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
         b.is_rollback or b.damage or b.may_end_outage or b.has_invalid_credential
         for b in rollout.ready
     )
-
-
-def _is_next_update_routine(rollout: ServiceRollout) -> bool:
-    """Return whether the service's next update waits for all others, and not only for repairs."""
-    return not (_is_next_update_a_repair(rollout) or _never_waits(rollout))
 
 
 def _is_running_update_a_repair(rollout: ServiceRollout) -> bool:
@@ -254,8 +272,6 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
 
 def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
     """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
-    if _never_waits(rollout):
-        return ""
     message = f"waiting for other services to finish, since max_in_flight is {limit}"
     if rollout.service.id in in_flight:
         # An urgent rollback, or a blocked update that starts after all, can exceed the limit.
