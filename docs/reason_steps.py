@@ -1,4 +1,4 @@
-"""Fills the page of reasons with the steps that the bridge gives, and the ranks of findings."""
+"""Fills the page of reasons with the steps that the bridge gives, and writes the page of ranks."""
 
 from __future__ import annotations
 
@@ -12,21 +12,37 @@ from bridge.model.cycle.ranks import FIRST_SECRET_RANK, Rank
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
+_RANKS_INTRODUCTION = """\
+# Which finding is shown
+
+A secret can be paused and overdue while one of its services fails. Its state and
+[reason](../reference/reasons.md) are those of the finding that comes first below: here, the
+failure. Within a rank, the first service in the configuration wins. A `Synced` secret also names
+any tasks that may still run a former version on a lost node.
+
+`make docs` writes this page from `bridge/model/cycle/ranks.py`, which gives each rank's reason.
+"""
 
 
 def with_steps(page: str) -> str:
-    """Return the page with the third cell of each row, and the ranks at its end, written anew."""
-    page = page.partition("\n### Each service")[0]
-    page += _rank_list("Each service", [rank for rank in Rank if rank < FIRST_SECRET_RANK])
-    page += _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_SECRET_RANK])
+    """Return the page with the third cell of each row written anew."""
     return _ROW.sub(
         lambda row: f"{row[1]}{steps_as_paragraph(USUAL_STEPS[Reason(row[2])], _sentence)} |", page
     )
 
 
+def ranks_page() -> str:
+    """Return the page that lists the findings in the order of their ranks."""
+    return (
+        _RANKS_INTRODUCTION
+        + _rank_list("Each service", [rank for rank in Rank if rank < FIRST_SECRET_RANK])
+        + _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_SECRET_RANK])
+    )
+
+
 def _rank_list(title: str, ranks: list[Rank]) -> str:
     items = (f"{number}. {rank.finding}\n" for number, rank in enumerate(ranks, start=1))
-    return f"\n### {title}\n\n{''.join(items)}"
+    return f"\n## {title}\n\n{''.join(items)}"
 
 
 def _sentence(step: Step) -> str:
