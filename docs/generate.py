@@ -21,7 +21,7 @@ from bridge.report.policy.engine import engine_calls_table, haproxy_config
 from bridge.setup.stack import documented_stack_text
 from docs.man_page import man_page
 from docs.pictures import pictures
-from docs.reason_steps import with_steps
+from docs.reason_steps import ranks_page, with_steps
 
 ROOT = Path(__file__).parents[1]
 _GENERATED = "<!-- Made from the code by `make docs`; change it there. -->"
@@ -40,6 +40,7 @@ def pages() -> dict[Path, str]:
         ROOT / "docs/reference/reasons.md": with_steps(
             (ROOT / "docs/reference/reasons.md").read_text()
         ),
+        ROOT / "docs/design/ranks.md": ranks_page(),
         ROOT / "compose/bridge.yml": documented_stack_text(),
         ROOT / "compose/haproxy.cfg": haproxy_config(),
         ROOT / "docs/reference/engine-calls.md": "\n".join(_engine_calls()) + "\n",
