@@ -1,20 +1,19 @@
-"""The README's example configuration is one that the bridge accepts."""
+"""The README's commands that no test of the installation runs are ones that the bridge accepts."""
 
 from __future__ import annotations
 
 import re
+import shlex
 
-from bridge.config.load import load
+from bridge.cli import all_commands
 from tests.support.lab import ROOT
 
 
-def test_the_example_mirrors_a_kv_field_under_an_alias(tmp_path):
-    (example,) = re.findall(r"```yaml\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    file = tmp_path / "bridge.yaml"
-    file.write_text(example)
-
-    (secret,) = load(str(file), {}).desired.secrets
-
-    assert (secret.source.mount, secret.source.path) == ("secret", "shop/db")
-    assert secret.content.field == "password"
-    assert dict(secret.aliases) == {"": "db_password"}
+def test_the_commands_at_a_prompt_have_valid_arguments():
+    readme = (ROOT / "README.md").read_text().replace("$version", "2")
+    lines = re.findall(r"^\$ vault-bridge (.+)$", readme, re.MULTILINE)
+    parsed = set()
+    for name, *arguments in (shlex.split(line, comments=True) for line in lines):
+        all_commands()[name].make_context(name, arguments)  # raises a usage error
+        parsed.add(name)
+    assert parsed == {"wait", "status", "rollback"}
