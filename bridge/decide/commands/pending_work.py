@@ -159,30 +159,48 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
     """Return the revocations of former credentials that a command waits for; None if none is left.
 
     Former credentials are revoked once the newest credential is good, or once all services that
-    have the newest are scaled to 0.
+    have the newest are scaled to 0. A secret that no service uses waits for neither.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
     """
-    leases = [(version, version.leased) for version in versions if version.leased]
-    settled = _newest_credential_good_or_scaled_to_zero(
-        (version for version, lease in leases if not lease.is_retiring_or_invalid), swarm
-    )
+    generations = [version for version in versions if version.leased]
+    if not generations:
+        return None
+    valid = [v for v in generations if v.leased and not v.leased.is_retiring_or_invalid]
+    settled = _newest_credential_good_or_scaled_to_zero(valid, swarm)
+    if settled is None and valid and _is_none_in_use(generations, swarm):
+        # No service will prove the newest, so one that was rolled out stays as a rollback target.
+        settled = valid[0]
+        generations = [v for v in generations if not _is_kept_until_another_is_good(v)]
     if settled is None:
-        return (
-            _pending_work_from_text("all services to stay up on the new credential")
-            if leases
-            else None
-        )
+        return _pending_work_from_text("all services to stay up on the new credential")
+    return _pending_revocations_before(settled, generations, swarm)
+
+
+def _pending_revocations_before(
+    settled: SecretVersion, generations: Iterable[SecretVersion], swarm: SwarmView
+) -> PendingWork | None:
     # After a rollback, a newer one is not awaited: it may stay valid for `resume`, and the operator
     # must hear at once that the older one is kept (``still_valid_former_generations``).
-    alive = [v for v, lease in leases if not lease.ended and v.order < settled.order]
+    alive = [v for v in generations if v.leased and not v.leased.ended and v.order < settled.order]
     if not alive:
         return None
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))
     refusal = refused_write_blocking_next_version(settled.secret, swarm)
     revocation = _pending_work_from_text(f"the revocation of the former credential ({numbers})")
     return revocation.with_delay_reason(refusal.message if refusal else "")
+
+
+def _is_none_in_use(versions: Iterable[SecretVersion], swarm: SwarmView) -> bool:
+    return not any(version.id in swarm.used_secret_ids for version in versions)
+
+
+def _is_kept_until_another_is_good(version: SecretVersion) -> bool:
+    lease = version.leased
+    if lease is None or lease.at_once or lease.is_retiring_or_invalid:
+        return False
+    return version.is_rollout_complete or version.has_any_rollout
 
 
 def why_revocations_fail(name: str, plan: Plan) -> str:
