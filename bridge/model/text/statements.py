@@ -12,12 +12,17 @@ _MYSQL_COMMENT = re.compile(r"(^|;)\s*#[^\n]*", re.MULTILINE)
 
 _DISABLES_USER = re.compile(
     r"""
-      \bDROP \s+ (USER|ROLE|LOGIN) \b (?!\s+MAPPING\b)
+      \bDROP \s+ (USER|ROLE|LOGIN) \b (?!\s+(MAPPING|ON)\b|\s*,)
     | \bALTER \s+ (USER|ROLE|LOGIN) \b [^;]*
-      \b (NOLOGIN | ACCOUNT\s+LOCK | PASSWORD\s+NULL | DISABLED? | DEACTIVATE) \b
+      \b (NOLOGIN | LOGIN\s*=\s*false | ACCOUNT\s+LOCK | PASSWORD\s+NULL | CONNECTION\s+LIMIT\s+0
+        | VALID\s+UNTIL\s+'(-infinity|epoch|now|yesterday|19\d\d|20[01]\d)
+        | (?<![-'"]) (DISABLED?|DEACTIVATE)) \b
     # A procedure's body is in the database, so its name has to tell.
     | \b(CALL|SELECT|PERFORM|EXEC|EXECUTE) \s+ (\S+\.)? [`"]? (?!pg_) (\w*_)?
-      (drop|delete|remove|lock|disable|retire) (?!_?(session|connection)) \w* [`"]?
+      (drop|delete|remove|lock|disable|retire)
+      # What it removes may be only something that the user has.
+      (?! _?((user|role|all)_?)? (session|connection|grant|priv|permission|right|owned|object))
+      \w* [`"]?
       \s* [('@] [^;)]* \{\{
     """,
     re.IGNORECASE | re.VERBOSE,
