@@ -34,6 +34,7 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
 from bridge.model.configuration.desired import Mapping as ServiceMapping
+from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
@@ -267,6 +268,7 @@ def _check_services(
     advised: set[str] = set()
     image_names: dict[str, str] = {}
     unmapped = _version_ids_of_unconfigured_secrets(desired, view)
+    owners = secret_names_by_hand_made_name(desired.secrets)
     aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
     for secret in desired.secrets:
         for mapping in secret.services:
@@ -280,7 +282,7 @@ def _check_services(
                 yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
                 continue
             yield from _check_secret_in_service(
-                secret, mapping, service, view, desired.instance, unmapped
+                secret, mapping, service, view, desired.instance, unmapped, owners=owners
             )
             if service.id not in advised:
                 advised.add(service.id)
@@ -399,6 +401,8 @@ def _check_secret_in_service(
     view: SwarmView,
     instance: str,
     unmapped: frozenset[str],
+    *,
+    owners: Collection[str],
 ) -> Iterator[Finding]:
     where = _describe_origin_of_service_mapping(secret, mapping)
     if service.is_job_never_updated:
@@ -413,9 +417,16 @@ def _check_secret_in_service(
     own = {version.id for version in view.versions_of(instance, secret.name)}
     if not secret.content.files:  # hand-made files of several become aliases, and no version
         own |= view.ids_being_adopted(secret.name)
-    named, former = secret.content.by_file, secret.former_names
     files = service_files_of(
-        service, secret.name, mapping.files, own, view, unmapped, named=named, former_names=former
+        service,
+        secret.name,
+        mapping.files,
+        own,
+        view,
+        unmapped,
+        named=secret.content.by_file,
+        former_names=secret.former_names,
+        owners=owners,
     )
     if files.hold:
         message = hold_message_with_adoption_advice(
