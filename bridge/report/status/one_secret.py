@@ -94,7 +94,7 @@ def print_secret_details(
         print_wrapped(line, console)
     print_wrapped("", console)
     spare = "MIRRORED", "USED BY", "MADE IN VAULT"
-    print_table(_version_table(versions, swarm, now), console, spare=spare)
+    print_table(_version_table(versions, condition, swarm, now), console, spare=spare)
     print_wrapped("", console)
     print_table(_service_table(condition, now), console, spare=("NAMED IN", "CHANGED", "REASON"))
     parts = {
@@ -162,7 +162,9 @@ def _unchanged_content_suffix(version: SecretVersion) -> str:
     return ", unchanged"
 
 
-def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: float) -> Table:
+def _version_table(
+    versions: Sequence[SecretVersion], condition: Condition, swarm: SwarmView, now: float
+) -> Table:
     table = _empty_table(
         "VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING", "USED BY"
     )
@@ -176,7 +178,7 @@ def _version_table(versions: Sequence[SecretVersion], swarm: SwarmView, now: flo
             if identity.is_hand_made
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
-            _version_state_in_plain_words(version) + _unchanged_content_suffix(version),
+            _version_state_in_plain_words(version, condition) + _unchanged_content_suffix(version),
             ", ".join(_services_using_version(version, swarm)) or "-",
         )
     return table
@@ -194,10 +196,18 @@ def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[st
     return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
-def _version_state_in_plain_words(version: SecretVersion) -> str:
+def _standing(version: SecretVersion, condition: Condition) -> str:
+    """Return ``version_state``, but call no version unused that has worked nowhere.
+
+    Such a version may hold the password in use, so it is not to be revoked.
+    """
     word = version_state(version)
-    if word == "unused" and not version.counts_as_working_anywhere:
-        return "never confirmed"  # it may hold the password in use, so it is not to be revoked
+    has_worked = version.counts_as_working_anywhere or version.identity.version in condition.unused
+    return "never confirmed" if word == "unused" and not has_worked else word
+
+
+def _version_state_in_plain_words(version: SecretVersion, condition: Condition) -> str:
+    word = _standing(version, condition)
     if word == _PARTLY_QUARANTINED:
         return (
             "failed on a service"
@@ -281,7 +291,7 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
                 "created": version.identity.created,
                 "content_created": version.content_dates.created,
                 "unchanged": version.content_dates.unchanged,
-                "standing": version_state(version),
+                "standing": _standing(version, condition),
                 "good": version.confirmed or None,
                 "services": sorted(
                     service.name for service in swarm.services_by_secret.get(version.id, ())
