@@ -24,7 +24,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.outages import PeriodWithoutTask, ServiceUpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from bridge.model.swarm.task_history import RECOVERY_PERIOD, TaskOutcome
+from bridge.model.swarm.task_history import FAILURE_OUTCOMES, RECOVERY_PERIOD, TaskOutcome
 from bridge.model.versions.labels import NO_TASK, WAS_UP
 
 _START_TOLERANCE = 50.0
@@ -40,7 +40,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     """Return since when the service is down, and the writes of its ``no_task`` label.
 
     That label records a period without a running task. The time is None if the service is not down,
-    or has a running task again.
+    has a running task again, or had one until the update that is running.
     """
     stored = versions_with_label_about_service(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
@@ -53,7 +53,26 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     is_repair = any(change.was_unhealthy for change in rollout.status.changes)
     has_task_again = bool(rollout.observed.progress.good if is_repair else running)
     down_since = gap.since if gap and gap.is_down and not has_task_again else None
+    if down_since is not None and (due := _deadline_of_start_after_recovery(rollout, down_since)):
+        rollout.wake.append(due)
+        down_since = None  # the label stays, in case this start fails too
     return down_since, list(_label_writes_for_period_without_task(rollout, gap, stored))
+
+
+def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float) -> float | None:
+    """Return until when a service may lack a task because an update stopped its working one.
+
+    An outage stays recorded until a task has run for ``RECOVERY_PERIOD``, and the corrected value
+    often comes sooner. The result is None if there is no such update, or its start has gone wrong.
+    """
+    labels = versions_with_label_about_service(rollout, WAS_UP)
+    up_at = max((ServiceUpBeforeUpdate.read(text).at for _, text in labels), default=down_since)
+    if up_at <= down_since or not rollout.is_in_progress:
+        return None
+    if any(rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=up_at)):
+        return None
+    due = task_start_deadline(rollout, up_at)
+    return due if rollout.context.now < due else None
 
 
 def versions_with_label_about_service(rollout: ServiceRollout, prefix: str) -> _Labels:
