@@ -175,8 +175,8 @@ def plan_unconfirmed_labels_and_holds(
                 wake.append(ends_at)
     others = (version for version in versions.values() if version.id not in written)
     marks = [mark for version in others for mark in _update_unconfirmed_label(version, rollouts)]
-    if not (marks or context.swarm.has_unparsed_objects):  # one write of a label at a time
-        marks += _end_late_doubts_of_removed_services(target, rollouts)
+    if not marks:  # one write of a label at a time
+        marks += _end_late_doubts_of_removed_services(target, rollouts, context)
     return Decision(chains=each_action_in_own_chain(*marks), holds=tuple(holds), wake=tuple(wake))
 
 
@@ -254,9 +254,11 @@ def _holds_for_removed_services(
 
 
 def _end_late_doubts_of_removed_services(
-    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
     """Take the services that no longer have the secret out of the labels of proved versions."""
+    if context.swarm.has_unparsed_objects:
+        return  # an unreadable service may still have it
     users = {rollout.service.name for rollout in rollouts}
     for version in target.all_versions:
         label = version.unconfirmed

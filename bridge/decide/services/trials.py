@@ -88,8 +88,7 @@ def _with_time_since_last_read_added(
 
 def _has_failed_on_version(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether a version has a verdict and no new try yet, or a listed task exited on it."""
-    mark = version.quarantine_for(service.id)
-    if mark and not mark.tried:
+    if version.has_untried_quarantine_for(service.id):
         return True
     return bool(tasks_with_unexpected_exits(service, version, context))
 

@@ -469,6 +469,11 @@ class SecretVersion:
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
+    def has_untried_quarantine_for(self, service_id: str) -> bool:
+        """Return whether the version is quarantined for a service, and no new try has begun."""
+        quarantine = self.quarantine_for(service_id)
+        return quarantine is not None and not quarantine.tried
+
     def awaits_retry_for_verdict(self, service_id: str) -> bool:
         """Return whether the version is to be tried again on a service, to find what is to blame.
 

@@ -68,7 +68,19 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
     if service.restart_delay >= RECENT_FAILURE_SECONDS:
         return inf
 
-    history = TaskHistory.of(service, tasks)
+    exited_at, is_usual = _repeated_exits(service, swarm, is_leaving)
+    if not (was_unknown or (exited_at and is_usual)):
+        return 0.0
+
+    running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
+    up_since = min((task.seen for task in running), default=inf)
+    # An old task may live on open connections, so another slot's exits restart the ten minutes.
+    return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
+
+
+def _repeated_exits(service: Service, swarm: SwarmView, is_leaving: bool) -> tuple[float, bool]:
+    """Return when tasks last exited with 0 repeatedly, and whether that may be usual for them."""
+    history = TaskHistory.of(service, swarm.tasks_by_service.get(service.id, ()))
     # A rollout and its rollback push the exit before them out of Swarm's task history. Until the
     # next rollout, one exit must still count as a failure, so that the verdict is withdrawn.
     is_next_try = is_leaving and _is_rolled_back_from_failure(service, swarm)
@@ -78,13 +90,7 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
         (_last_repeated_exit_at(slot, service, needed) for slot in history.slots), default=0.0
     )
     is_usual = is_continued or _are_exits_normal_behaviour(service, swarm, is_leaving)
-    if not (was_unknown or (exited_at and is_usual)):
-        return 0.0
-
-    running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
-    up_since = min((task.seen for task in running), default=inf)
-    # An old task may live on open connections, so another slot's exits restart the ten minutes.
-    return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
+    return exited_at, is_usual
 
 
 def _has_rollout_only_repeated_an_exit(history: TaskHistory, swarm: SwarmView) -> bool:

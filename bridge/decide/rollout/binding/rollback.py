@@ -34,6 +34,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import (
     FAILURE_CAUSES,
     VERSION_ID_KEY,
+    BlockedRollout,
     Quarantine,
     QuarantineCause,
     RollRecord,
@@ -293,18 +294,21 @@ def rollback_target(
         current.blocked_rollout_to(service.id),
         _quarantine_requiring_rollback(current, service, target),
     )
-    failure = None if mark else _failure_elsewhere_that_service_must_avoid(service, current, swarm)
-    if not (block or mark or failure) or current not in target.mirrors:
+    if mark is None and (failure := _failure_elsewhere_to_avoid(service, current, swarm)):
+        record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
+        case = _RollbackInput(service, target, current, swarm, record)
+        return _rollback_from_version_that_failed_elsewhere(case, failure)
+    if not (block or mark) or current not in target.mirrors:
         return None
     record = current.open_rollout_record(service.id)
-    if failure:
-        record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
-    # The rules skip the ids in ``ended``, so the withheld versions are added there (I15).
-    case = _RollbackInput(service, target, current, swarm, record)
-    target = replace(target, ended=target.ended | _withheld_version_ids(case))
-    case = replace(case, target=target)
-    if failure:
-        return _rollback_from_version_that_failed_elsewhere(case, failure)
+    case = _without_withheld_versions(_RollbackInput(service, target, current, swarm, record))
+    return _rollback_from_blocked_or_quarantined_version(case, block, mark)
+
+
+def _rollback_from_blocked_or_quarantined_version(
+    case: _RollbackInput, block: BlockedRollout | None, mark: Quarantine | None
+) -> Rollback | None:
+    service, target, current = case.service, case.target, case.current
     is_open = current.is_rolling_to(service.id)
     if block and block.back and is_open:
         rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
@@ -325,7 +329,13 @@ def rollback_target(
     return Rollback(mark.why)  # the service must leave its version, and cannot
 
 
-def _failure_elsewhere_that_service_must_avoid(
+def _without_withheld_versions(case: _RollbackInput) -> _RollbackInput:
+    """Add the withheld versions to the ids in ``ended``, which the rules skip (I15)."""
+    ended = case.target.ended | _withheld_version_ids(case)
+    return replace(case, target=replace(case.target, ended=ended))
+
+
+def _failure_elsewhere_to_avoid(
     service: Service, current: SecretVersion, swarm: SwarmView
 ) -> str | None:
     """Describe the failure on another service for which a service at 0 must leave its version.
@@ -344,6 +354,9 @@ def _failure_elsewhere_that_service_must_avoid(
 
 
 def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str) -> Rollback | None:
+    if case.current not in case.target.mirrors:
+        return None
+    case = _without_withheld_versions(case)
     # This restarts no task, so it does not wait to see whether a newer version may follow at once.
     rollback = _rollback_from_first_matching_rule(_TARGET_RULES_WHEN_FAILED_ELSEWHERE, case, why)
     newest = _newest_allowed_version(case)
