@@ -323,7 +323,8 @@ def _commands() -> Iterator[str]:
         yield ""
         yield f"## `vault-bridge {name}`"
         yield ""
-        arguments = command.collect_usage_pieces(click.Context(command))
+        # Click keeps the first help option that it makes, so it needs the group's names for it.
+        arguments = command.collect_usage_pieces(click.Context(command, **cli.context_settings))
         yield f"Usage: `vault-bridge {name} {' '.join(arguments)}`"
         yield ""
         yield from (line.strip() for line in (command.help or "").strip().splitlines())
