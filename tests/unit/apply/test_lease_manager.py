@@ -357,7 +357,7 @@ def test_credential_with_invalid_labels_is_revoked(
     credential = NewCredential(
         {"password": "p"}, timestamp(NOW), labels, lambda: revoked.append("made")
     )
-    faulty = SimpleNamespace(prepare=lambda *_: PreparedCredential(lambda: credential))
+    faulty = _kind_that_issues(credential)
     monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: faulty)
     with pytest.raises(ValueError, match="no generation"):
         scene.lease_manager().issue(_issue_action(DYNAMIC))
@@ -399,7 +399,7 @@ def _prechecked(
     credential = NewCredential(
         {"password": "p"}, timestamp(NOW), labels, lambda: revoked.append("made")
     )
-    kind = SimpleNamespace(prepare=lambda *_: PreparedCredential(lambda: credential))
+    kind = _kind_that_issues(credential)
     monkeypatch.setattr("bridge.apply.lease_manager.kind_of", lambda _: kind)
 
     def log_in(*_: object) -> str:
@@ -424,3 +424,9 @@ def test_only_a_marked_certificate_that_no_task_has_is_revoked(
     scene = Scene((secret,), services=(api,), tasks=(task_of(api, "db_v1"),) if used else ())
     assert scene.do(_step_action(CredentialStep.REVOKE_CERTIFICATE, secret)) == Result.MOVED
     assert scene.written == []
+
+
+def _kind_that_issues(credential):
+    return SimpleNamespace(
+        prepare=lambda *_: PreparedCredential(lambda: credential), template_fault=lambda _: None
+    )

@@ -156,6 +156,9 @@ class _Vault:
     def token_expiry(self) -> None:
         return None
 
+    def ends_stated_in_files(self) -> list[object]:
+        return []
+
 
 def test_an_unreadable_pipeline_role_is_reported_at_its_key(
     monkeypatch: pytest.MonkeyPatch,

@@ -39,6 +39,7 @@ COLUMNS = {
 def documented_cells():
     """Yield the cells of the table, whose rows and columns are in the order of the enums."""
     section = (ROOT / "docs/design/holds.md").read_text().partition("## The exceptions")[2]
+    section = section.partition("\n## ")[0]
     rows = [line.strip("| ").split(" | ") for line in section.splitlines() if line.startswith("|")]
     for gate, row in zip(Gate, rows[2:], strict=True):
         for need, cell in zip((*Urgency, *SpecDamage), row[1:], strict=True):
