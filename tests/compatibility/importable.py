@@ -1,14 +1,17 @@
 """Lists the Python names that a release offers, as ``MODULE:NAME`` and ``MODULE:CLASS.MEMBER``.
 
 These are the names in an ``__all__``. The releases up to 70793cf3 recorded every public function
-and class, and their names stay on offer too.
+and class, and their names stay on offer too. So does each member that such a class gains later.
 
 Run as a script with a release on ``PYTHONPATH``, it prints that release's ``importable.txt``.
+The arguments are those files of the earlier releases.
 """
 
 import inspect
 import pkgutil
+import sys
 from importlib import import_module
+from pathlib import Path
 
 import bridge
 
@@ -26,6 +29,21 @@ def offered_by(module):
         value = getattr(module, name)
         if inspect.isclass(value):
             yield from (f"{module.__name__}:{name}.{member}" for member in _members(value))
+
+
+def gained_members(earlier):
+    """Yield the lines for the members that the classes among some recorded lines have gained."""
+    line_by_class = {}
+    recorded = set()  # by class, since one class may be recorded under several paths
+    for line in sorted(earlier):
+        path, _, qualified_name = line.partition(":")
+        name, _, member = qualified_name.partition(".")
+        value = getattr(import_module(path), name)
+        if inspect.isclass(value):
+            line_by_class.setdefault(value, f"{path}:{name}")
+            recorded.add((value, member))
+    for cls, line in line_by_class.items():
+        yield from (f"{line}.{member}" for member in _members(cls) if (cls, member) not in recorded)
 
 
 def is_importable(line):
@@ -53,4 +71,5 @@ def _members(cls):
 
 
 if __name__ == "__main__":
-    print("\n".join(sorted(importable())))
+    earlier = {line for file in sys.argv[1:] for line in Path(file).read_text().splitlines()}
+    print("\n".join(sorted({*importable(), *gained_members(earlier)})))

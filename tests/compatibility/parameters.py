@@ -2,10 +2,13 @@
 
 A line reads ``MODULE:NAME(a, /, b, c=, *, d, e=, **more)``; ``=`` marks a parameter with a default.
 Run as a script with a release on ``PYTHONPATH``, it prints that release's ``parameters.txt``.
+The arguments are the folders of that release and of the earlier ones. Of the classes that only the
+earlier ones list, it prints the constructors and methods whose signatures have changed.
 """
 
 import enum
 import inspect
+import re
 import sys
 from importlib import import_module
 from inspect import Parameter
@@ -141,5 +144,18 @@ def broken_calls(line):
     return [f"{name}: {problem}" for problem in breaks(from_text(bracket + rest), present)]
 
 
+def _is_about_a_class(line):
+    return _is_class(re.match(r"[\w.]+:\w+", line)[0])
+
+
+def _recorded(name, folders):
+    files = [Path(folder, name) for folder in folders]
+    return {line for file in files if file.exists() for line in file.read_text().splitlines()}
+
+
 if __name__ == "__main__":
-    print("\n".join(sorted(lines_for(Path(sys.argv[1]).read_text().splitlines()))))
+    own, *earlier = sys.argv[1:]
+    known = _recorded("parameters.txt", earlier)
+    of_classes = {line.partition("(")[0] for line in known if _is_about_a_class(line)}
+    changed = set(lines_for(of_classes)) - known
+    print("\n".join(sorted({*lines_for(_recorded("importable.txt", [own])), *changed})))

@@ -12,8 +12,10 @@ import shutil
 import socket
 import subprocess
 import sys
+from itertools import takewhile
 from pathlib import Path
 
+from tests.compatibility.commits import COMMITS
 from tests.compatibility.story import (
     WITHOUT_ALIASES,
     WITHOUT_LAYOUT_2,
@@ -65,6 +67,7 @@ def test_record(lab, leased_database, tmp_path_factory):
     commit = os.environ["RELEASE"]
     release = Release(lab, commit, tmp_path_factory.mktemp("release"))
     folder = tmp_path_factory.mktemp("recording")
+    earlier = [HERE / "releases" / each for each in takewhile(commit.__ne__, COMMITS)]
 
     lab.prefix = "shop-"
     database = leased_database(services=(), default_ttl="10m").database
@@ -77,7 +80,8 @@ def test_record(lab, leased_database, tmp_path_factory):
         for name in ("audit.jsonl", "plan.json"):
             shutil.copy(lab.folder / name, folder)
     if commit not in WITHOUT_LAYOUT_2:
-        (folder / "importable.txt").write_text(release.python(HERE / "importable.py"))
+        records = [file for each in earlier for file in each.glob("importable.txt")]
+        (folder / "importable.txt").write_text(release.python(HERE / "importable.py", *records))
         (folder / "bridge.yaml").write_text(
             _with_example_places(lab, release.planned_configuration)
         )
@@ -85,7 +89,7 @@ def test_record(lab, leased_database, tmp_path_factory):
         (folder / "vault.json").write_text(json.dumps(status, indent=1) + "\n")
         keys |= document_keys(status["documents"])
     if commit not in WITHOUT_ALIASES:
-        parameters = release.python(HERE / "parameters.py", folder / "importable.txt")
+        parameters = release.python(HERE / "parameters.py", folder, *earlier)
         (folder / "parameters.txt").write_text(parameters)
     (folder / "json-keys.txt").write_text("\n".join(sorted(keys)) + "\n")
 
