@@ -34,6 +34,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import IntEnum
 
+from bridge.released import keep_former_names
+
 
 class Exit(IntEnum):
     """Exit codes of the command line. If several apply, the highest is used."""
@@ -277,5 +279,4 @@ ELECTION_ERRORS = (SwarmUnreachable, AnswerLost)
 """The errors that a request can raise while the swarm's managers elect a leader."""
 
 
-# Former names, which are released.
-Problem = ConfigProblem
+keep_former_names(__name__)

@@ -5,12 +5,12 @@ Nothing is loaded until a former path or name is imported. The bridge's own code
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
+
+from bridge.released import moved_names
 
 _ADMISSION = " ".join(f"decide.rollout.admitting.{m}" for m in ("admission", "gates", "rules"))
 
@@ -339,64 +339,6 @@ NAMES = {
 }
 """Maps each former class name to its current name."""
 
-RETIRED = {
-    "decide.credentials.expiry": {"expiry_alarms": "released.conditions"},
-    "decide.credentials.stage": {"lease_ends": "released.leases"},
-    "decide.status.plain_messages": {"with_plain_messages": "released.conditions"},
-    "decide.status.refusals": {"show_refusals": "released.conditions"},
-    "decide.aliases.stale_deploys": {"with_stale_deploys": "released.conditions"},
-    "decide.status.summary": {
-        "condition_of": "released.conditions",
-        "no_secrets": "released.conditions",
-        "notices_of": "decide.status.other_findings",
-        "services_without": "released.conditions",
-        "unmapped": "released.conditions",
-        "with_standing": "released.conditions",
-    },
-    "decide.versions.adoption": {
-        "find_adoptable_by_name": "released.hand_made",
-        "made_for": "released.hand_made",
-    },
-    "decide.versions.content_change": {"how_it_comes": "released.remedies"},
-    "model.stored.requests": {"way_to_resume": "released.remedies"},
-    "setup.advice": {"pinned_by": "released.remedies"},
-    "operate.from_vault": {"in_request_terms": "released.remedies"},
-    "decide.services.retired": {
-        "hand_made_by_name": "released.hand_made",
-        "hand_made_secret_ids_by_name": "released.hand_made",
-    },
-    "decide.services.unstarted": {"reason_of": "released.remedies"},
-    "decide.rollout.judging.verdict": {
-        "acquit_newer": "released.verdicts",
-        "follow_manual_rollback": "decide.rollout.judging.reverted",
-        "judge_cut_short": "decide.rollout.judging.reverted",
-        "judge_swarm_rollback": "decide.rollout.judging.reverted",
-        "retry_after_cure": "released.verdicts",
-    },
-    "decide.rollout.binding.rollback": {"undo_advice": "released.remedies"},
-    "report.remedies": {
-        "Remedies": "released.remedies",
-        "read_page": "released.remedies",
-        "remedies_of": "released.remedies",
-        "remedy_of": "released.remedies",
-    },
-}
-"""Maps a current module to the released names that have left it, each with its present module.
-
-Such a module ends with ``__getattr__ = retired_names(__name__)``.
-"""
-
-
-def retired_names(module: str) -> Callable[[str], object]:
-    """Return the ``__getattr__`` for a module in ``RETIRED``, which imports a name on first use."""
-    return partial(_retired, module.removeprefix("bridge."))
-
-
-def _retired(path: str, name: str) -> object:
-    if name not in RETIRED[path]:
-        raise AttributeError(f"module 'bridge.{path}' has no attribute {name!r}")
-    return getattr(import_module(f"bridge.{RETIRED[path][name]}"), name)
-
 
 class FormerPaths:
     """An import finder and loader for the keys of ``MODULES``."""
@@ -421,5 +363,5 @@ class FormerPaths:
             names |= {
                 name: value for name, value in attributes.items() if not name.startswith("__")
             }
-            names |= {name: _retired(path, name) for name in RETIRED.get(path, ())}
+            names |= moved_names(path)
         names |= {former: names[current] for former, current in NAMES.items() if current in names}

@@ -89,6 +89,7 @@ from bridge.model.versions.labels import (
     WOKEN,
     origin_of,
 )
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback
 from bridge.servers.label_writes import (
@@ -208,8 +209,6 @@ class Applier:
                 if outcome.result == Result.FAILED:
                     self._copy_retry_at[backoff_key_of(note)] = now + COPY_RETRY_DELAY
                     self._on_outcome(outcome)
-
-    keep_copies = update_label_copies  # released name
 
     def apply(self, plan: Plan, stopping: Callable[[], bool]) -> tuple[Outcome, ...]:
         """Carry out a plan's actions, and return their outcomes.
@@ -574,3 +573,6 @@ def _failure_reason(error: BridgeError) -> Reason:
 def _has_secret_name_ignoring_case(raw: dict[str, object], name: str) -> bool:
     spec = raw.get("Spec")
     return isinstance(spec, dict) and str(spec.get("Name")).lower() == name.lower()
+
+
+keep_former_names(__name__)

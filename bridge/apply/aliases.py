@@ -33,6 +33,7 @@ from bridge.model.versions.labels import (
     UNUSED,
     WOKEN,
 )
+from bridge.released import keep_former_names
 from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
@@ -80,8 +81,6 @@ class IssuedCredentialValues:
         for name in self._once_valid.difference(valid):
             self.forget(name)
         self._once_valid.update(name for name in valid if name in self._values)
-
-    forget_ended = forget_invalid  # released name
 
 
 class AliasSwitcher:
@@ -246,6 +245,4 @@ def _spec_names_any_alias(spec: Mapping[str, Any], aliases: Collection[Alias]) -
     return any(alias.id in secret_ids for alias in aliases)
 
 
-# Former names, which are released.
-IssuedValues = IssuedCredentialValues
-Switcher = AliasSwitcher
+keep_former_names(__name__)

@@ -19,6 +19,7 @@ from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import REMADE
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 
@@ -137,5 +138,4 @@ def _content_dates_before_resync(
             yield file, recreated.files.get(file, recreated.created)
 
 
-# Former names, which are released.
-date_content = content_dates_of
+keep_former_names(__name__)

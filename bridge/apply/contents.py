@@ -17,6 +17,7 @@ from bridge.model.stored.docker_secret import (
     labels_for_extra_file,
 )
 from bridge.model.versions.labels import SAME_BUT_FOR_NEWLINE, SAME_BYTES, UNCHANGED
+from bridge.released import keep_former_names
 from bridge.servers.swarm.writable import WritableSwarm
 
 FileContents = Mapping[str, Concealed]
@@ -83,8 +84,6 @@ class ContentComparer:
             self._comparisons[key] = self._secret_equals_any_value(stored, [self._data[file]])
         return self._comparisons[key]
 
-    holds = has_same_bytes  # released name
-
     def has_same_value(self, stored: StoredFile, file: str) -> bool:
         """Return whether a Docker secret equals a new file, ignoring a trailing newline."""
         if self.has_same_bytes(stored, file):
@@ -145,8 +144,4 @@ def _secret_ids_equal_except_newline(
             yield from (stored[file].id for file in files)
 
 
-# Former names, which are released.
-store = create_version_secrets
-holds = has_content
-Comparer = ContentComparer
-likeness = labels_naming_equal_secrets
+keep_former_names(__name__)

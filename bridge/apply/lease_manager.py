@@ -51,6 +51,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.labels import RETIRING, VersionOrigin, identity_labels, origin_of
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
+from bridge.released import keep_former_names
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm.writable import WritableSwarm
@@ -195,8 +196,6 @@ class LeaseManager:
                 partial(self._store_or_revoke_credential, action, existing_handles),
             )
 
-    mint = issue  # released name
-
     def read_user_location_label(self, role: Source) -> dict[str, str]:
         """Read a database role; return a label that says where it creates and drops its users.
 
@@ -339,8 +338,6 @@ class LeaseManager:
             return done
         return self._writes.run(action, write, lambda _: done)
 
-    tend = renew_or_revoke  # released name
-
     def _prepare_write_and_confirm_leadership(self, action: TendGeneration) -> _Write | str:
         """Prepare an irreversible write, then make sure that this bridge is still the leader.
 
@@ -477,3 +474,6 @@ class LeaseManager:
                 except_ids=same_password if action.even_used else (),
             ),
         )
+
+
+keep_former_names(__name__)

@@ -28,6 +28,7 @@ from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.swarm.writable import WritableSwarm
 
@@ -73,8 +74,6 @@ class SecretRemover:
         """Make the next removal read the swarm again, since another action may have changed it."""
         self._batch = None
 
-    end_batch = discard_cached_swarm_read  # released name
-
     def remove(self, action: RemoveSecret) -> Outcome:
         """Remove a Docker secret, unless something needs it."""
         batch = self._batch
@@ -117,5 +116,4 @@ class SecretRemover:
         return Outcome(action, Result.DONE)
 
 
-# Former names, which are released.
-Remover = SecretRemover
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 
@@ -83,5 +84,4 @@ def _vault_version_has_content(
     return bool(files) and all(files[file].reveal() == data[file].reveal() for file in data)
 
 
-# Former names, which are released.
-since_of = version_that_introduced_content
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 
 def hold_message_with_adoption_advice(
@@ -49,5 +50,4 @@ def hold_message_with_adoption_advice(
     return f"{message}. But first edit the stack: {warning}" if warning else message
 
 
-# Former names, which are released.
-hold_message = hold_message_with_adoption_advice
+keep_former_names(__name__)

@@ -28,6 +28,7 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.read import read_vault_view
+from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -223,5 +224,4 @@ def _finding_for_held_secrets(secrets: SecretsByConfigKey, reason: str, message:
     return Finding(Level.ERROR, ", ".join(secrets), f"{reason}: {message}", Exit.HELD)
 
 
-# Former names, which are released.
-check_names = check_field_names
+keep_former_names(__name__)

@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bridge.check.estimate import AUDIT_BYTES as AUDIT_BYTES  # noqa: PLC0414 - released here
 from bridge.check.estimate import (
     describe_daily_vault_load,
     periodic_vault_requests_by_purpose,
@@ -24,6 +23,7 @@ from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
 from bridge.observe.vault.pace import PollLoad, poll_periods_for
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import counted
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -165,6 +165,4 @@ def _finding_for_polling_by_path(
     return Finding(Level.NOTE, "vault", message)
 
 
-# Former names, which are released.
-check_folders = check_folder_polling
-check_period = check_poll_period
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
+from bridge.released import keep_former_names
 from bridge.report.policy.rules import signing_rules
 from bridge.report.vault_status.rules import status_writer_rules
 from bridge.servers.receiver import url_warnings
@@ -154,6 +155,4 @@ def check_status_can_be_written_to_vault(
         yield Finding(Level.OK, _STATUS_KEY, f"the bridge may write its status to {folder}")
 
 
-# Former names, which are released.
-check_receivers = check_notification_urls
-check_status = check_status_can_be_written_to_vault
+keep_former_names(__name__)

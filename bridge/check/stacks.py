@@ -9,6 +9,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 from bridge.setup.advice import message_that_deploy_restarts_service_again
 
 
@@ -76,5 +77,4 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
                 yield Finding(Level.NOTE, name, message_that_deploy_restarts_service_again(aliases))
 
 
-# Former names, which are released.
-check_stacks = check_for_stack_services_without_alias
+keep_former_names(__name__)

@@ -50,6 +50,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import read_swarm_view
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.setup.advice import (
@@ -516,7 +517,4 @@ def _host_ports(spec: Json) -> list[str]:
     ]
 
 
-# Former names, which are released.
-check_asked = check_label_requests
-engine_socket = engine_socket_mount
-lack_of_room = why_no_room_for_task
+keep_former_names(__name__)

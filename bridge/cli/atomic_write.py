@@ -7,6 +7,8 @@ from pathlib import Path
 
 import click
 
+from bridge.released import keep_former_names
+
 
 def file_has_content(file: Path, data: bytes) -> bool:
     """Return whether a file exists with exactly this content."""
@@ -44,6 +46,4 @@ def _write_error(file: Path, error: OSError) -> click.UsageError:
     return click.UsageError(f"{file}: cannot be written ({error.strerror})")
 
 
-# Former names, which are released.
-is_there = file_has_content
-put = write_atomically
+keep_former_names(__name__)

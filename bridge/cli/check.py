@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NoReturn
 import click
 
 from bridge.cli.shared import Options, command, console, print_json
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.check import Finding
@@ -97,6 +98,4 @@ def _with_config_file_and_line(finding: Finding, source: YamlSource) -> Finding:
     return replace(finding, place=(file, line)) if line else finding
 
 
-# Former names, which are released.
-exit_with = print_findings_and_exit
-findings_of = run_checks
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ import click
 from click.shell_completion import CompletionItem, get_completion_class
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -131,6 +132,4 @@ def _mirrored_secret_names(configuration: Configuration) -> set[str]:
     return {origin.secret for origin in origins if origin.instance == instance}
 
 
-# Former names, which are released.
-configured = complete_configured_names
-unmapped = complete_unmapped_names
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from bridge.cli.output import say
 from bridge.errors import SwarmError
+from bridge.released import keep_former_names
 from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
@@ -205,6 +206,4 @@ def with_stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Fin
         return [*findings, *check_stack(deployment, config)]
 
 
-# Former names, which are released.
-stack_findings = with_stack_findings
-prepared = prepare_launched_command
+keep_former_names(__name__)

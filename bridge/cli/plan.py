@@ -13,6 +13,7 @@ import click
 
 from bridge.cli.shared import STDIO, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -153,5 +154,4 @@ def vault_source_reader(configuration: Configuration) -> Callable[[Sequence[Sour
     return ask
 
 
-# Former names, which are released.
-asking = vault_source_reader
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from rich.text import Text
 
 from bridge.decide.status.advice_facts import settings_already_configured
 from bridge.encode.console import TextConsole
+from bridge.released import keep_former_names
 from bridge.report.terminal.live_lines import live_lines, name_column_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, updated_progress
 from bridge.report.terminal.rows import DONE, HELD, print_wrapped
@@ -81,8 +82,6 @@ class Screen:
         self._waiting_for = text
         self._refresh()
 
-    wait_for = set_waiting_message  # released name
-
     def publish(self, report: CycleReport) -> None:
         """Show the state after a cycle. Each finished rollout gets a permanent line."""
         if self.progress.mirrored is None:
@@ -125,8 +124,6 @@ class Screen:
         if self._console.is_terminal:
             self._console.print()
         print_wrapped(text, self._console)
-
-    conclude = print_closing_message  # released name
 
     def write(self, text: str) -> None:
         """Print a log line above the live lines."""
@@ -202,3 +199,6 @@ class Screen:
 
 _TRUNCATING_TERMINALS = {"XTERM_VERSION", "STY"}
 """Variables that identify xterm and GNU screen, which cut long lines instead of wrapping."""
+
+
+keep_former_names(__name__)

@@ -22,6 +22,7 @@ from bridge.cli.launched import prepare_launched_command
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime import logs
 from bridge.runtime.system import is_linux
 
@@ -120,8 +121,6 @@ class Options:
         form = self.log_format or ("json" if self.as_json else "")
         logs.configure(level=level, form=form)
 
-    log = configure_logging  # released name
-
     @property
     def shows_live_progress(self) -> bool:
         """Whether stderr is a terminal, and no option asks for the log there.
@@ -133,8 +132,6 @@ class Options:
         with suppress(OSError):
             return os.get_terminal_size(sys.stderr.fileno()).columns > 0
         return False
-
-    is_watched = shows_live_progress  # released name
 
     def screen(self, *, first: str = "", only: str = "", table: bool = True) -> Screen:
         """Return a screen that follows the command's cycles, and shows them on a terminal.
@@ -174,8 +171,6 @@ class Options:
     def has_config_file(self) -> bool:
         """Whether a configuration file was named, or exists at the default path."""
         return self.config != DEFAULT_CONFIG or os.path.lexists(DEFAULT_CONFIG)
-
-    expects_a_file = has_config_file  # released name
 
     def load(
         self,
@@ -286,8 +281,6 @@ class OptionalValue(click.Option):
     def with_default_value(self, argument: str) -> str:
         """Append the default value to an argument that is this option without a value."""
         return f"{argument}={self._alone}" if argument in self.opts else argument
-
-    completed = with_default_value  # released name
 
 
 class Duration(click.Option):
@@ -442,8 +435,4 @@ def print_json(document: dict[str, Any]) -> None:
     click.echo(encode.json_text(document, 2))
 
 
-# Former names, which are released.
-seconds = parse_duration_option
-moment = parse_time_option
-version_or_name = parse_version_or_name
-reading = unreadable_as_usage_error
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from pydantic import ValidationError
 from bridge.config.secrets import Lease
 from bridge.keys.base import Model
 from bridge.keys.values import Digits, Mode
+from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.validation import as_mapping
 
@@ -84,5 +85,4 @@ def _drop_empty_sections(data: dict[str, Any]) -> None:
                     files[:] = [{} if file is None else file for file in files]
 
 
-# Former names, which are released.
-fill_in = apply_defaults
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from bridge.errors import ConfigError, ConfigProblem
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 _TLS_FILES = {"ca_file": "ca.pem", "cert_file": "cert.pem", "key_file": "key.pem"}
@@ -73,5 +74,4 @@ def _context_error(origin: str, problem: str) -> ConfigError:
     return ConfigError((ConfigProblem(origin, 0, "docker.host", message),))
 
 
-# Former names, which are released.
-current_engine = docker_settings_from_environment
+keep_former_names(__name__)

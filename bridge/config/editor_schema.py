@@ -13,6 +13,7 @@ from typing import Any
 from bridge.config.schema import document_model
 from bridge.keys.base import Model
 from bridge.keys.durations import duration_text
+from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 
@@ -119,5 +120,4 @@ def _alternative_schemas(schema: dict[str, Any], node: dict[str, Any]) -> list[d
     return [node]
 
 
-# Former names, which are released.
-keys_at = allowed_keys_below
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from typing import Any
 from bridge.config.yaml_file import YamlDocument, read
 from bridge.config.yaml_parser import MAX_VALUES, Key
 from bridge.errors import ConfigError, ConfigProblem
+from bridge.released import keep_former_names
 
 _INCLUDABLE_KEYS = ("secrets", "trees")
 
@@ -123,5 +124,4 @@ def _drop_x_prefixed_keys(data: dict[str, Any]) -> None:
         del data[key]
 
 
-# Former names, which are released.
-read_whole = read_with_includes
+keep_former_names(__name__)

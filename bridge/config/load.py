@@ -36,7 +36,6 @@ from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
-from bridge.keys.vault_variables import vault_from_environment as vault_from_environment  # noqa: PLC0414 - released here
 from bridge.model.configuration.desired import (
     Content,
     Decode,
@@ -72,6 +71,7 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.configuration.window import Window
 from bridge.model.versions.names import docker_base_name_of_file
+from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
 from bridge.sources.validation import as_mapping
@@ -522,7 +522,4 @@ def _build_notification_receiver(
     )
 
 
-# Former names, which are released.
-load_swarm = load_instance_and_docker_settings
-SwarmPart = SwarmOnlyConfig
-fill_from = fill_from_environment
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from bridge.config.include import read_with_includes
 from bridge.config.load import fill_from_environment
 from bridge.encode.yaml import Dumper, dump
 from bridge.keys.written import IntWithYamlText
+from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -101,7 +102,4 @@ def with_file_modes_as_strings(value: Any, key: str = "") -> Any:
     return value.text if key == "mode" and isinstance(value, IntWithYamlText) else value
 
 
-# Former names, which are released.
-for_json = with_file_modes_as_strings
-one_file = merged_configuration
-written = to_yaml
+keep_former_names(__name__)

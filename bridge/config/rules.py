@@ -24,6 +24,7 @@ from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
 from bridge.model.swarm.service import mount_path_of, short_target
 from bridge.model.versions.names import MAX_NAME, docker_base_name_of_file
+from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
@@ -540,10 +541,4 @@ _RULES = (
 )
 
 
-# Former names, which are released.
-files_in = files_section_of
-contradictions = cross_key_errors
-doubts = config_warnings
-for_its_kind = secret_for_kind_checks
-mistakes_in_files = file_errors
-lacking_field = missing_field_error
+keep_former_names(__name__)

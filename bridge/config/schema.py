@@ -38,7 +38,11 @@ from bridge.keys.values import (
     VaultFolder,
     VaultPath,
 )
-from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.released import keep_former_names
 from bridge.sources.kind import AnyKind
 from bridge.sources.validation import ValidationErrors, as_mapping
 
@@ -527,6 +531,4 @@ def document_model(source_kinds: tuple[AnyKind, ...]) -> type[Document]:
     )
 
 
-# Former names, which are released.
-overlaps = reserved_path_errors
-own_paths = reserved_path_excludes
+keep_former_names(__name__)

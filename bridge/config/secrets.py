@@ -12,6 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, create_model
 
 from bridge.config.service_rules import ServiceKeys
 from bridge.keys.base import Model, Text
+from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.values import (
     Count,
     DatabaseUrl,
@@ -27,11 +28,11 @@ from bridge.keys.values import (
     ServiceName,
     ServicePattern,
     VaultPath,
-    resolve_path_in_folder,
 )
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from bridge.model.versions.names import is_valid_alias, is_valid_name
+from bridge.released import keep_former_names
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
 from bridge.sources.validation import ValidationErrors, as_mapping
@@ -425,6 +426,4 @@ class Tree(Model):
     already, so set `mirror: always`."""
 
 
-# Former names, which are released.
-contradictions_of = probe_key_errors
-origin_of = source_section_of
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.model.configuration.auth import METHODS
 from bridge.model.text.suggestions import closest_name
+from bridge.released import keep_former_names
 
 _MESSAGES = {
     "missing": "it is needed",
@@ -84,5 +85,4 @@ def _message_for_pydantic_error(key: Key, error_type: str, detail: Any) -> str:
     )
 
 
-# Former names, which are released.
-translated = problems_from_pydantic
+keep_former_names(__name__)

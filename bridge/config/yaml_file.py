@@ -15,6 +15,7 @@ import yaml
 
 from bridge.config.yaml_parser import BRACES_HINT, TOO_DEEP, Key, Parser, YamlRefused
 from bridge.errors import ConfigError, ConfigProblem
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import NotText, read_text
 
 
@@ -75,8 +76,6 @@ class YamlDocument:
             data, rest = data[name], rest.removeprefix(name).removeprefix(".")
         source, source_key = self.origin(tuple(key))
         return source.file, source.line(source_key) if key else 0
-
-    place_of = file_and_line  # released name
 
     def problem(self, key: Key, message: str) -> ConfigProblem:
         """Return a problem with the file and line of a key."""
@@ -194,7 +193,4 @@ def _without_quoted_file_text(problem: str) -> str:
     return problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
 
 
-# Former names, which are released.
-Source = YamlDocument
-dotted = dotted_key
-read_any = parse_yaml_text
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from typing import Any
 import yaml
 
 from bridge.keys.written import IntWithYamlText
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import MAX_FILE_BYTES, MIB
 
 Key = tuple[str | int, ...]
@@ -219,5 +220,4 @@ def _children(value: Any) -> Iterator[tuple[str | int, Any]]:
         yield from enumerate(value)
 
 
-# Former names, which are released.
-Refused = YamlRefused
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 STATE_LOST_MESSAGE = "the Docker config that records pauses and approvals is gone"
 
@@ -52,8 +53,6 @@ class Context:
         instance = self.instance
         return tuple(version for version in self.swarm.versions if version.instance == instance)
 
-    mirrors = property(lambda self: self.own_versions)  # released name
-
     @property
     def is_state_config_lost(self) -> bool:
         """Whether the state config is missing, although versions of this instance exist."""
@@ -67,8 +66,6 @@ class Context:
             sent[service_id] = max(times[-1], sent.get(service_id, times[-1]))
         return sent
 
-    rolled_at = property(lambda self: self.last_update_by_service)  # released name
-
     @cached_property
     def unconfigured_versions(self) -> dict[str, list[SecretVersion]]:
         """This bridge's versions of secrets that left the configuration, by secret name."""
@@ -78,8 +75,6 @@ class Context:
             if version.secret not in configured:
                 by_name.setdefault(version.secret, []).append(version)
         return by_name
-
-    unmapped = property(lambda self: self.unconfigured_versions)  # released name
 
     @cached_property
     def hand_made_name_owners(self) -> Mapping[str, str]:
@@ -154,5 +149,4 @@ def hold_for_backoff(name: str, service: str, backoff: Backoff) -> Hold:
     )
 
 
-# Former names, which are released.
-trying_again = hold_for_backoff
+keep_former_names(__name__)

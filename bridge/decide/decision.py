@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from bridge.model.cycle.actions import Action, Chain
 from bridge.model.cycle.conditions import Hold
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -75,6 +76,4 @@ def each_action_in_own_chain(*actions: Action | None) -> tuple[Chain, ...]:
     return tuple((action,) for action in actions if action is not None)
 
 
-# Former names, which are released.
-total = merge_decisions
-one_by_one = each_action_in_own_chain
+keep_former_names(__name__)

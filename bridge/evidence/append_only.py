@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from bridge.evidence.log_files import is_compressed, open_log
+from bridge.released import keep_former_names
 
 _MODE = 0o640
 _TAIL_BYTES = 1 << 20
@@ -136,5 +137,4 @@ def _parse_records_newest_first(lines: list[bytes]) -> list[dict[str, Any]]:
     return records
 
 
-# Former names, which are released.
-AppendOnly = AppendOnlyFile
+keep_former_names(__name__)

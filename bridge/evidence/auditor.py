@@ -47,6 +47,7 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 
 MAX_PENDING_RECORDS = 10_000
@@ -145,8 +146,6 @@ class Auditor:
         holds = self._settings is not None and self._settings.hold
         return self._unwritten.trouble if holds else ""
 
-    blocked = blocking_reason  # released name
-
     @property
     def must_stop_cycle(self) -> bool:
         """Whether the cycle must stop, since a record could not be written after ``begin_cycle``.
@@ -156,15 +155,11 @@ class Auditor:
         """
         return bool(self.blocking_reason) and not self._held
 
-    stops = must_stop_cycle  # released name
-
     def reset_to_swarm_head(self) -> None:
         """Continue from the head in the swarm, since another bridge may have led in between."""
         self._head = self._written = self._world = None
         self._introduced = False
         self._drift.reset()
-
-    forget = reset_to_swarm_head  # released name
 
     def begin_cycle(self, world: World, plan: Plan) -> Plan:
         """Start a cycle with ``observe``; return the part of the plan that may be carried out."""
@@ -180,8 +175,6 @@ class Auditor:
             if self._held
             else plan
         )
-
-    begin = begin_cycle  # released name
 
     def observe(self, world: World) -> None:
         """Record operators' requests, and others' changes, since the previous observation."""
@@ -205,8 +198,6 @@ class Auditor:
         for body in records_of_outcome(outcome, self._author, self._world, self._clock()):
             self._append_to_hash_chain(body)
 
-    tell = record_outcome  # released name
-
     def finish_cycle(self) -> None:
         """Finish a cycle: sign the chain if that is due, and write a changed head to the swarm."""
         if self._settings is None:
@@ -229,8 +220,6 @@ class Auditor:
         except BridgeError:
             return  # the next cycle writes it
         self._written = head
-
-    end = finish_cycle  # released name
 
     def _clear_evidence_errors_in_swarm(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
@@ -471,6 +460,4 @@ def plan_while_evidence_is_unwritable(plan: Plan, message: str, now: float) -> P
     )
 
 
-# Former names, which are released.
-Unwritten = PendingEvidence
-held_back = plan_while_evidence_is_unwritable
+keep_former_names(__name__)

@@ -23,6 +23,7 @@ from bridge.evidence.forks import (
     split_chain_and_branches,
 )
 from bridge.model.stored.audit_head import FIRST_PREVIOUS_HASH, AuditHead
+from bridge.released import keep_former_names
 
 Record = Mapping[str, Any]
 
@@ -444,12 +445,4 @@ def _signature_problem(record: Record, check: SignatureCheck, key: str | None) -
     return problem
 
 
-# Former names, which are released.
-canonical = canonical_json
-head_after = chain_head_after
-Line = EvidenceLine
-parted = split_chain_and_branches
-linked = next_record
-Unread = UnreadableLine
-Fault = ChainFault
-Verdict = ChainVerdict
+keep_former_names(__name__)

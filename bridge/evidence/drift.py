@@ -25,6 +25,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timestamp
+from bridge.released import keep_former_names
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
 
@@ -62,8 +63,6 @@ class DriftRecorder:
         self._may_have_sent.clear()
         self._moving.clear()
 
-    forget = reset  # released name
-
     def note_own_rollout(self, outcome: Outcome) -> None:
         """Note a rollout by this bridge, which has its own record and is not drift."""
         action = outcome.action
@@ -77,8 +76,6 @@ class DriftRecorder:
         if outcome.result == Result.DONE:
             own_rolls = self._own_rolls.setdefault(action.service_id, {})
             own_rolls |= {swap.secret: swap.to_id for swap in action.swaps}
-
-    know = note_own_rollout  # released name
 
     def changes_by_others(
         self, former: SwarmView | None, view: SwarmView, since: str
@@ -107,8 +104,6 @@ class DriftRecorder:
                 elif move.to:  # it began before that record, and converged later
                     self._moving[move.service.id, move.secret] = move.to.id
         self._forget_applied_or_obsolete_updates(view)
-
-    look = changes_by_others  # released name
 
     def _is_own_update_whose_reply_was_lost(self, move: _ServiceVersionChange) -> bool:
         """Return whether a move is a bridge's update whose answer was lost."""
@@ -293,3 +288,6 @@ def _describe_version_change(move: _ServiceVersionChange, view: SwarmView, *, aw
         by_hand = move.service.previous is not None
         message += ": `docker service rollback`" if by_hand else ": Swarm rolled it back"
     return f"{message}, while no bridge led" if away else message
+
+
+keep_former_names(__name__)

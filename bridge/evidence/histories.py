@@ -19,6 +19,7 @@ from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, display_name_of_version
+from bridge.released import keep_former_names
 
 _FAILURE_EVENTS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
@@ -116,8 +117,6 @@ class RecordedRotation:
         else:
             self._add_rollout_progress(record, service, at)
 
-    take = add_record  # released name
-
     def _add_creation_details(self, record: Record, at: float) -> None:
         act, done = record.get("act"), record.get("outcome") == "done"
         if self.created is None:
@@ -149,8 +148,6 @@ class RecordedRotation:
     def content_created_at(self) -> float | None:
         """The time from which the content's age counts; None if no record shows it."""
         return self.content_created or self.created
-
-    ages_from = content_created_at  # released name
 
     @property
     def start(self) -> float | None:
@@ -186,8 +183,6 @@ class RecordedRotation:
         A later failure, as in an operator's rollback to this version, is not part of its rollout.
         """
         return any(self.good is None or at <= self.good for at, _, _ in self.failures)
-
-    failed_first = failed_before_good  # released name
 
     def _add_failure(self, record: Record, service: str, at: float) -> None:
         """Add a failure. The rollback that it causes does not count as a second one."""
@@ -258,8 +253,6 @@ class SecretHistory:
             return None
         return rotation.good - former.content_created_at
 
-    age_before = age_of_replaced_content  # released name
-
     @property
     def rotation_with_oldest_content_in_use(self) -> RecordedRotation:
         """The version with the oldest content in use at the end; else the newest one."""
@@ -274,8 +267,6 @@ class SecretHistory:
             used.append(self._last_rotation_of_version(version, len(self.rotations)) or unrecorded)
         # An unknown age may be any, so it comes first.
         return min(used, key=lambda rotation: rotation.content_created_at or 0.0)
-
-    oldest = rotation_with_oldest_content_in_use  # released name
 
     def names_of(self, version: int, before: int) -> list[VersionName]:
         """Return the names that a number may stand for, among the rotations before an index."""
@@ -294,23 +285,17 @@ class SecretHistory:
         """Return when two versions were in use for a rotation, its rollback, and a retry."""
         return self._overlaps_by_rotation.get(self.rotations[number].name, ())
 
-    both_valid = overlaps_of  # released name
-
     def first_good_after_failure(self, number: int, since: float) -> RecordedRotation | None:
         """Return the first rotation that was good after a failure: that one, or a later one."""
         good = self._good_rotations_by_time
         later = (good[n] for n in range(bisect_left(good, (since,)), len(good)))
         return next((self.rotations[position] for _, position in later if position >= number), None)
 
-    ended_by = first_good_after_failure  # released name
-
     def next_convergence(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service next converged after a failure, and on which version."""
         arrivals = self._convergences_by_service.get(service, ())
         first = bisect_left(arrivals, since, key=lambda arrival: arrival[0])
         return arrivals[first] if first < len(arrivals) else None
-
-    back_on = next_convergence  # released name
 
     # Indexes, because a report calls each method above once for each rotation.
 
@@ -512,6 +497,4 @@ def _operator_command_in(record: Record) -> Mapping[str, object]:
     return asked_by if act == Event.ASKED else {}
 
 
-# Former names, which are released.
-Rotation = RecordedRotation
-History = SecretHistory
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.evidence.validity import ValidityByVersion
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import LiveVersions, Overlap, overlaps
+from bridge.released import keep_former_names
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
 _OUT_OF_USE = frozenset((Event.UNUSED, Event.PRUNED))
@@ -197,6 +198,4 @@ def _extend_overlap_until_invalid(
     return replace(window, end=end)
 
 
-# Former names, which are released.
-in_use_after = versions_in_use_after
-windows_of = overlaps_from_records
+keep_former_names(__name__)

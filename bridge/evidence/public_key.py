@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from bridge.errors import BridgeError, Exit
 from bridge.evidence.chain import UnverifiableSignature
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
@@ -127,5 +128,4 @@ def _is_valid_signature(key: Any, signature: bytes, text: bytes) -> bool:
     return True
 
 
-# Former names, which are released.
-checks_with = signature_check_from_keys
+keep_former_names(__name__)

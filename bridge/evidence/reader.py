@@ -12,6 +12,7 @@ from typing import Any
 
 from bridge.evidence.chain import EvidenceLine, Record, UnreadableLine, is_intact
 from bridge.model.text.times import parse_nanoseconds
+from bridge.released import keep_former_names
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 """Marks a record in any wrapping, also as a string in a log shipper's JSON."""
@@ -150,8 +151,6 @@ class RecordFilter:
         early = self.since is not None and at < self.since
         return not early and (self.until is None or at < self.until)
 
-    takes = matches  # released name
-
     def history_records(self, records: Sequence[Record]) -> list[Record]:
         """Return the records that explain the history behind the selected ones.
 
@@ -170,8 +169,6 @@ class RecordFilter:
             and record.get("service", self.service) == self.service
             and any_service.matches(record)
         ]
-
-    past_of = history_records  # released name
 
 
 def services_in(record: Record) -> set[str]:
@@ -193,7 +190,4 @@ def record_time(record: Record) -> float | None:
         return None
 
 
-# Former names, which are released.
-task_rows = task_counts_in
-of_instance = lines_of_instance
-moment_of = record_time
+keep_former_names(__name__)

@@ -31,6 +31,7 @@ from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REQUESTED
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionSubject, event_of, subjects_of
 
 RecordBody = dict[str, Any]
@@ -438,11 +439,4 @@ def _is_timestamp_after(at: str, since: str) -> bool:
         return False
 
 
-# Former names, which are released.
-is_recorded = is_outcome_recorded_as_evidence
-Author = RecordAuthor
-acts_of = records_of_outcome
-by_wish = operator_requester
-by_approval = approval_requester
-tasks_of = task_counts_by_node
-asked = new_request_records
+keep_former_names(__name__)

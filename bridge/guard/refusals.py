@@ -5,6 +5,8 @@ from __future__ import annotations
 from enum import StrEnum
 from http import HTTPStatus
 
+from bridge.released import keep_former_names
+
 
 class GuardRule(StrEnum):
     """The rule that refuses a request, as the log names it."""
@@ -51,7 +53,4 @@ class OutdatedObject(EngineError):
         super().__init__(HTTPStatus.INTERNAL_SERVER_ERROR, "update out of sequence")
 
 
-# Former names, which are released.
-Rule = GuardRule
-Refused = GuardRefusal
-Outdated = OutdatedObject
+keep_former_names(__name__)

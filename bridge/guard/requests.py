@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from bridge.guard.refusals import GuardRefusal, GuardRule
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 
 _T = TypeVar("_T")
 
@@ -84,8 +85,4 @@ def task_count_in(spec: object) -> int | None:
     return None
 
 
-# Former names, which are released.
-field = typed_body_field
-labels_in = validated_bridge_labels_in
-reference_in = parse_secret_reference
-references_in = secret_references_in
+keep_former_names(__name__)

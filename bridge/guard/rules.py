@@ -50,6 +50,7 @@ from bridge.model.versions.names import (
     is_version_name,
     state_config_name,
 )
+from bridge.released import keep_former_names
 
 Json = Mapping[str, Any]
 Labels = Mapping[str, str]
@@ -88,8 +89,6 @@ class GuardRules:
         if name not in (state_config_name(self.instance), leader_lease_config_name(self.instance)):
             raise GuardRefusal(GuardRule.OWNER, f"the config {name} is not of {self.instance}")
 
-    check_config = check_docker_config_name  # released name
-
     def check_secret_creation(self, new: DockerSecret, siblings: Collection[DockerSecret]) -> None:
         """Allow a version, a file or an alias of a configured secret.
 
@@ -124,13 +123,9 @@ class GuardRules:
                 GuardRule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}"
             )
 
-    check_creation = check_secret_creation  # released name
-
     def has_own_entry(self, name: str) -> bool:
         """Return whether a secret has an entry of its own, and is of no tree."""
         return name in self._listed
-
-    is_listed = has_own_entry  # released name
 
     def check_tree_quota(self, own: Iterable[DockerSecret]) -> None:
         """Allow a further secret of a tree. Paths that are gone keep their versions for a time."""
@@ -139,8 +134,6 @@ class GuardRules:
             raise GuardRefusal(
                 GuardRule.QUOTA, f"the trees have {self._max_tree_secrets} secrets: {remedy}"
             )
-
-    check_growth = check_tree_quota  # released name
 
     def remaining_tree_quota(self, own: Iterable[DockerSecret]) -> int:
         """Return how many further secrets the trees may have."""
@@ -152,15 +145,11 @@ class GuardRules:
         if secret_name_in_labels(present.labels, self.instance) is None:
             raise GuardRefusal(GuardRule.OWNER, f"{present.name} is not of {self.instance}")
 
-    check_removal = check_secret_removal  # released name
-
     def check_value_comparison(self, present: DockerSecret) -> None:
         """Allow a guess of the content for the instance's own, and for what it may adopt."""
         is_own = secret_name_in_labels(present.labels, self.instance) is not None
         if not is_own and not any(self.may_adopt(name, present) for name in self._listed):
             raise self._not_adoptable_error(present)
-
-    check_comparison = check_value_comparison  # released name
 
     def check_labels(self, present: DockerSecret, wanted: Labels) -> None:
         """Allow new labels on the instance's own, an adoption, and the end of one."""
@@ -230,16 +219,12 @@ class GuardRules:
             message = f"{service['Spec']['Name']} has no {reference.secret_name} of {name} there"
             raise GuardRefusal(GuardRule.RECORD, message)
 
-    check_record = check_rollout_record  # released name
-
     def secrets_with_changed_references(
         self, service: Json, after: Collection[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
         """Return the names of the instance's secrets whose references an update changes."""
         changed = set(secret_references_in(service["Spec"])).symmetric_difference(after)
         return self._own_secret_names_in(changed, docker_secrets)
-
-    moved_secrets = secrets_with_changed_references  # released name
 
     def check_service_update(
         self,
@@ -275,8 +260,6 @@ class GuardRules:
         allowances = self._allowed_reference_changes(moved, service, docker_secrets)
         if forbidden := forbidden_change(before, after, allowances):
             raise GuardRefusal(GuardRule.REFERENCES, f"{name}: {forbidden}")
-
-    check_update = check_service_update  # released name
 
     def _service_has_or_may_get_own_secrets(
         self, service: Json, docker_secrets: DockerSecrets
@@ -420,6 +403,4 @@ def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
     return stem is not None and is_version_name(stem, new.name)
 
 
-# Former names, which are released.
-new_baselines = rollout_records_with_new_baseline
-Rules = GuardRules
+keep_former_names(__name__)

@@ -27,6 +27,7 @@ from bridge.guard.writes import AllowedWrite, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
+from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 
 MAX_BODY = 4 * 1024 * 1024
@@ -89,8 +90,6 @@ class Guard:
     def is_replaced_by_another_guard(self) -> bool:
         """Return whether another guard answers in this one's place."""
         return not self._still_owns_socket_file() and not has_no_listener(self._listen)
-
-    is_replaced = is_replaced_by_another_guard  # released name
 
     def has_lost_socket(self) -> bool:
         """Return whether nobody answers: a successor has ended, or the file was removed."""
@@ -231,3 +230,6 @@ async def _body(receive: Receive) -> bytes | None:
 
 def _encode_json_line(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode() + b"\n"
+
+
+keep_former_names(__name__)

@@ -36,6 +36,7 @@ from bridge.model.versions.labels import (
     LEASE,
     PREFIX,
 )
+from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -191,7 +192,4 @@ def _hashed_lease_and_accessor_labels(labels: Mapping[str, str]) -> dict[str, st
     return {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}
 
 
-# Former names, which are released.
-only = filter_fields
-service = visible_service
-secret = visible_secret
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from typing import Any
 
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.vitals import Health
+from bridge.released import keep_former_names
 from bridge.runtime.logs import logger
 
 BIND_RETRY_SECONDS = 2.0
@@ -205,7 +206,4 @@ def _socket_address(instance: str) -> str:
     return f"\0vault-bridge-{instance}"
 
 
-# Former names, which are released.
-ask = query_health
-ask_view = query_vault_snapshot
-answering = serving_queries
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from dataclasses import replace
 from bridge.model.cycle.world import World
 from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import HeartbeatRecord, vault_problem_message
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 
 
@@ -43,8 +44,6 @@ class Heartbeat:
         self._progress = progress
         self._outage = outage
 
-    follow = track_progress  # released name
-
     def record_cycle(
         self, pause: float, leader: str, world: World | None, unfit_reason: str = ""
     ) -> None:
@@ -66,8 +65,6 @@ class Heartbeat:
                 unfit=unfit_reason,
             )
 
-    ended = record_cycle  # released name
-
     def record_failure(self, error: str, pause: float) -> None:
         """Record why a cycle failed, and in how many seconds the next one begins.
 
@@ -80,8 +77,6 @@ class Heartbeat:
                 at=self._clock(), pause=pause, cycles=cycles, trouble=error
             )
 
-    failed = record_failure  # released name
-
     def snapshot(self) -> tuple[HeartbeatRecord, float]:
         """Return the latest vitals, and the seconds since the last heartbeat."""
         progress = self._progress()
@@ -92,4 +87,5 @@ class Heartbeat:
             vitals = replace(vitals, outage=outage, trouble=error, leader="", unfit="")
         return vitals, max(0.0, self._clock() - max(vitals.at, progress))
 
-    look = snapshot  # released name
+
+keep_former_names(__name__)

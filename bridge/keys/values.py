@@ -23,12 +23,11 @@ from bridge.keys.locations import (
     vault_address,
     vault_path,
 )
-from bridge.keys.locations import resolve_path_in_folder as resolve_path_in_folder  # noqa: PLC0414 - released here
-from bridge.keys.locations import strip_outer_slashes as strip_outer_slashes  # noqa: PLC0414 - as above
 from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
 from bridge.model.versions.names import MAX_INSTANCE, MAX_NAME, is_valid_name
+from bridge.released import keep_former_names
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
 
@@ -289,7 +288,4 @@ Listen = Annotated[str, BeforeValidator(_parse_listen_address)]
 DockerHost = Annotated[str, AfterValidator(docker_host)]
 
 
-# Former names, which are released.
-in_folder = resolve_path_in_folder
-without_slashes = strip_outer_slashes
-is_plain_and_remote = is_plain_http_to_remote_host
+keep_former_names(__name__)

@@ -22,7 +22,8 @@ from bridge.keys.locations import (
     vault_address,
     vault_path,
 )
-from bridge.model.configuration.settings import TokenFile, VaultSettings, is_loopback
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings, is_loopback
 
 _SETTINGS = {
     "address": ("ADDR", "AGENT_ADDR"),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Self
 
+from bridge.released import keep_former_names
+
 
 class IntWithYamlText(int):
     """An integer with its source text, needed because YAML parses ``0400`` as 256."""
@@ -17,5 +19,4 @@ class IntWithYamlText(int):
         return number
 
 
-# Former names, which are released.
-WrittenInt = IntWithYamlText
+keep_former_names(__name__)

@@ -44,6 +44,7 @@ from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.processes import (
     boot_and_pid_namespace_of,
@@ -111,8 +112,6 @@ class LeaderLease:
             self.other_holder is None or self.other_holder.configuration == self._me.configuration
         )
 
-    agrees = holder_has_same_config  # released name
-
     def is_held_by(self, holder: LeaderLeaseHolder) -> bool:
         """Return whether a holder is this bridge."""
         return holder.id == self._me.id
@@ -123,8 +122,6 @@ class LeaderLease:
         if self._sent_at is None:
             return self._ttl / 6
         return max(self._ttl / 30, self._sent_at + self._ttl / 3 - self._clock())
-
-    pause = seconds_until_due  # released name
 
     def is_ours(self) -> bool:
         """Return whether this bridge holds the lease. Sends no request; safe in any thread."""
@@ -152,8 +149,6 @@ class LeaderLease:
                 return True
             self._sent_at = None
             raise
-
-    hold = take_or_renew_if_due  # released name
 
     def renew(self) -> bool:
         """Take or renew the lease now, as before each irreversible write.
@@ -193,8 +188,6 @@ class LeaderLease:
         self._report, self._me = text, holder
         if self._sent_at is not None:
             self._write_lease_with_retries()
-
-    report = store_vault_errors  # released name
 
     def release(self) -> None:
         """Release the lease, if it is ours, so that another bridge can take it at once."""
@@ -355,8 +348,6 @@ class Leadership:
         self.leads, self._lost = leads, False
         return leads
 
-    take = take_or_keep  # released name
-
     @property
     def holder(self) -> LeaderLeaseHolder | None:
         """The leader, whether this bridge or another, as far as this one knows."""
@@ -379,8 +370,6 @@ class Leadership:
             self._lost = True
         return not self._lost
 
-    keep = renew_if_due  # released name
-
     def renew_before_irreversible_write(self) -> bool:
         """Renew the lease before an irreversible write; return whether it is still ours.
 
@@ -391,10 +380,5 @@ class Leadership:
         except SwarmError:
             return False
 
-    fence = renew_before_irreversible_write  # released name
 
-
-# Former names, which are released.
-Lease = LeaderLease
-holder_of = read_lease_holder
-Lead = Leadership
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from typing import Any
 
 from bridge.errors import LoginRefused, SwarmError, VaultError
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
@@ -50,8 +51,6 @@ class StandBy:
             return ""
         return f"it was started with a credential that cannot be used: {self._refusal}"
 
-    look = keep_ready  # released name
-
     def _log_in(self) -> None:
         try:
             self._vault.ensure_fresh_token()
@@ -82,3 +81,6 @@ class StandBy:
     def _is_own_task(self, task: dict[str, Any]) -> bool:
         container = (task["Status"].get("ContainerStatus") or {}).get("ContainerID")
         return bool(container == self._container)
+
+
+keep_former_names(__name__)

@@ -52,6 +52,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.events import Event, EventListener, is_leader_lease_event
+from bridge.released import keep_former_names
 from bridge.report.log.changes import LifecycleLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import add_instance_and_bridge_to_logs, logger
@@ -187,8 +188,6 @@ class Loop:
         except VaultError:
             return None
 
-    credential_end = credential_expiry  # released name
-
     def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what this bridge has read from Vault, for a command on the same machine.
 
@@ -201,7 +200,7 @@ class Loop:
         """
         return self._reconciler.vault_snapshot(patience, again)
 
-    told = vault_snapshot  # released name
+    told = vault_snapshot  # its name in the released protocol `RunningLoop`
 
     @property
     def memory(self) -> Memory:
@@ -221,8 +220,6 @@ class Loop:
             SwarmError: The swarm gives no usable answer.
         """
         return self._reconciler.try_to_lead()
-
-    lead = try_to_lead  # released name
 
     def step(self, *, vault: bool = False) -> CycleResult:
         """Run one cycle; if another bridge leads, observe and decide without applying.
@@ -265,8 +262,6 @@ class Loop:
             login=self._wiring.vault.seconds_until_renewal,
             left=None if end is None else end - self._clock.boot(),
         )
-
-    pause_after = seconds_until_next_cycle  # released name
 
     # --- many cycles -----------------------------------------------------------------------------
 
@@ -563,5 +558,4 @@ def _require_known_secret_names(selection: SecretSelection, world: World, plan: 
         raise UnknownSecret(f"there is no secret {name}", hint=hint)
 
 
-# Former names, which are released.
-OtherConfiguration = LeaderConfigurationDiffers
+keep_former_names(__name__)

@@ -46,6 +46,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_up_generation, read_vault_view
+from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionLog
 from bridge.report.outage import describe_outage
 from bridge.runtime.cancellation import Cancellation
@@ -233,8 +234,6 @@ class SwarmOutageMonitor:
             return True
         return bool(versions_to_keep_alive(last_read, self._desired.instance))
 
-    needs_reads = must_standby_read_swarm  # released name
-
     def record_read(self, last_read: LastRead) -> None:
         """Record a read of the swarm, which ends an outage."""
         self._last_swarm_read.last_read = last_read
@@ -364,7 +363,4 @@ class SwarmOutageMonitor:
                 stop.sleep(CHECK_INTERVAL)
 
 
-# Former names, which are released.
-Knowledge = LastSwarmRead
-Renewer = OutageLeaseRenewer
-OutageWatch = SwarmOutageMonitor
+keep_former_names(__name__)

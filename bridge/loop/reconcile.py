@@ -41,6 +41,7 @@ from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
 from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.operate.fresh_read import answer_requests_to_read_vault
+from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import LifecycleLog, StateLog
 from bridge.runtime.clock import Clock
@@ -145,14 +146,10 @@ class Reconciler:
         """The cached view of the swarm. Events tell it which objects must be read again."""
         return self._observer.swarm.cache
 
-    follower = swarm_cache  # released name
-
     @property
     def next_vault_read_at(self) -> float:
         """The time at which a cycle must read Vault again, in seconds since the epoch."""
         return self._observer.next_read_at
-
-    vault_due = next_vault_read_at  # released name
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
@@ -183,7 +180,7 @@ class Reconciler:
         """
         return self._observer.vault_snapshot(timeout, refresh)
 
-    told = vault_snapshot  # released name
+    told = vault_snapshot  # its name in the released protocol `RunningLoop`
 
     @property
     def memory(self) -> Memory:
@@ -233,8 +230,6 @@ class Reconciler:
             self._writes.drop_results()
         return leads
 
-    lead = try_to_lead  # released name
-
     def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:
         """Read Vault and the swarm; return what was read and its plan, without applying that.
 
@@ -277,13 +272,9 @@ class Reconciler:
 
         return forecast_changes(self._desired, world, plan, self._memory, self._clock())
 
-    foresee = forecast  # released name
-
     def restrict_to_reviewed(self, reviewed: PlanFile) -> None:
         """Restrict all further changes to those in a reviewed plan."""
         self._reviewed, self._started_services = reviewed, set()
-
-    keep_to = restrict_to_reviewed  # released name
 
     def let_next_cycle_wait_for_vault(self, timeout: float) -> None:
         """Let the next cycle wait up to ``timeout`` seconds until every Vault path was read once.
@@ -501,5 +492,4 @@ def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:
             yield outcome.action.service_id
 
 
-# Former names, which are released.
-Step = CycleResult
+keep_former_names(__name__)

@@ -43,7 +43,9 @@ from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.requests import RequestPathWatcher, read_kv_version_metadata
 from bridge.operate.from_vault import LabelChanges, OperatorForVaultRequests, RequestOrigin
-from bridge.operate.requests import NoSuchSecret, ReasonTooLong, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import NoSuchSecret, ReasonTooLong
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.sources.kv.source import KvPath
@@ -298,5 +300,4 @@ def _writer_name(document: KvDocument, number: int) -> str:
     return shortened(writer_of(dict(document.versions[number].created_by)), MAX_WRITER_LENGTH)
 
 
-# Former names, which are released.
-VaultRequests = VaultRequestHandler
+keep_former_names(__name__)

@@ -36,6 +36,7 @@ from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP, LeaseLookups
 from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUP_SHARE_OF_RPS
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.observe.verifier import Verifier
+from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 
 __all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Observer", "Watch"]
@@ -119,8 +120,6 @@ class Observer:
         """Seconds between two polls of one Vault path, lengthened if ``max_rps`` requires that."""
         return self._watcher.period
 
-    period = poll_period  # released name
-
     def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
         """Return what this bridge has read from Vault, for a command on the same machine.
 
@@ -134,8 +133,6 @@ class Observer:
         view = self._watcher.vault_snapshot(patience, again)
         return replace(view, generations=self._generations) if view else None
 
-    told = vault_snapshot  # released name
-
     @property
     def next_read_at(self) -> float:
         """When Vault, its leases or the swarm's tasks must next be polled, in epoch seconds."""
@@ -147,8 +144,6 @@ class Observer:
             tasks_due,
             float("inf") if vault_due is None else vault_due + self._clock.boot_offset,
         )
-
-    due = next_read_at  # released name
 
     def observe(self, *, vault: bool = False) -> tuple[World, ResolvedConfiguration]:
         """Read Vault and the swarm; return what was read, and the resolved configuration.
@@ -195,8 +190,6 @@ class Observer:
         refused = self._rechecks.refusals(self._desired.secrets, swarm.versions)
         return World(view, swarm, self._verifier.results(), refused_logins=refused), resolved
 
-    look = observe  # released name
-
     def observe_once_all_paths_are_read(
         self, world: World, timeout: float
     ) -> tuple[World, ResolvedConfiguration] | None:
@@ -214,8 +207,6 @@ class Observer:
         self.wait_for_vault(pause)
         self.swarm.cache.invalidate_all()  # no event reports a task that has failed meanwhile
         return self.observe()
-
-    after_first_read = observe_once_all_paths_are_read  # released name
 
     def take_sources_with_new_commands(self, swarm: SwarmView) -> set[Source]:
         """Return the Vault paths and roles of the secrets for which an operator has run a command.
@@ -235,8 +226,6 @@ class Observer:
                 sources |= {secret.source, rotation_path_of(secret) or secret.source}
         self._watcher.retry_within(0.0)  # Vault may have just been unsealed
         return sources
-
-    take_requested = take_sources_with_new_commands  # released name
 
     def read_again(self, world: World, sources: Collection[Source], *, delay: float = 0.0) -> World:
         """Read some Vault paths again; return the updated world, or ``world`` if none changed.
@@ -306,15 +295,11 @@ class Observer:
         self._watcher.prioritize(self._sources_of_secrets(rolling))
         self._verifier.set_requested(plan.verifications if leads else ())
 
-    heed = schedule_reads  # released name
-
     def clear_cache(self) -> None:
         """Drop all cached state, so that the next observation reads Vault and the swarm in full."""
         self._watcher.forget_all()
         self.swarm.cache.invalidate_all()
         self._lookups.forget()
-
-    forget = clear_cache  # released name
 
     def invalidate_cache_after_actions(self, outcomes: Iterable[Outcome]) -> None:
         """Drop the cached state that these outcomes have changed, so that it is read again."""
@@ -332,15 +317,11 @@ class Observer:
                 case _:
                     pass
 
-    forget_what_changed = invalidate_cache_after_actions  # released name
-
     def shift_times(self, by: float) -> None:
         """Shift all stored times by ``by`` seconds after the wall clock was set."""
         self.swarm.cache.invalidate_all()  # the cached view is dated by the old clock
         self._lookups.shift_times(by)
         self._lookups_due += by
-
-    move = shift_times  # released name
 
     def _sources_of_secrets(self, names: Iterable[str]) -> list[Source]:
         wanted = set(names)
@@ -350,3 +331,6 @@ class Observer:
 # Former names, which are released.
 LOOKUPS = LOOKUP_SHARE_OF_RPS
 Watch = Observer
+
+
+keep_former_names(__name__)

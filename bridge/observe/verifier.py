@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, VerificationResult
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.probe_attempt import ProbeAttempt
 
@@ -67,8 +68,6 @@ class Verifier:
                 verification: progress.result for verification, progress in self._progress.items()
             }
 
-    found = results  # released name
-
     def set_requested(self, wanted: Iterable[Verification]) -> None:
         """Begin the attempts that are due, and abandon those that are not requested any more.
 
@@ -88,8 +87,6 @@ class Verifier:
                 self._progress.items(), key=lambda pair: pair[1].due
             ):
                 self._time_out_or_start_attempt(verification, progress)
-
-    want = set_requested  # released name
 
     def _time_out_or_start_attempt(
         self, verification: Verification, progress: _VerificationProgress
@@ -139,3 +136,6 @@ class Verifier:
             elif progress.result.passed is None:
                 progress.result = VerificationResult(None, failure)
         self._wake()
+
+
+keep_former_names(__name__)

@@ -1,12 +1,7 @@
 """Operators' requests: writes them to the swarm and follows them."""
 
-from bridge.operate.requests import (
-    RESUME_RECORDED_SECONDS,
-    SYNC_WILL_DO_IT,
-    NoSuchSecret,
-    Operator,
-    RequestRefused,
-)
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import RESUME_RECORDED_SECONDS, SYNC_WILL_DO_IT, NoSuchSecret, Operator
 
 __all__ = ["BY_SYNC", "RECORDED", "NoSuchSecret", "Operator", "WishRefused"]
 

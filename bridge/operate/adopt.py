@@ -29,6 +29,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.vault.read import read_vault_view
+from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -345,7 +346,4 @@ def _mismatch_error(
     )
 
 
-# Former names, which are released.
-Compared = HandMadeComparison
-secrets_of = adoptable_secrets
-compare = compare_with_vault
+keep_former_names(__name__)

@@ -34,6 +34,7 @@ from bridge.model.versions.labels import read_source, source_label
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.cache import means_vault_unavailable
 from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
+from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 if TYPE_CHECKING:
@@ -236,6 +237,4 @@ def _view_restricted_to_sources(view: VaultView, sources: Sequence[Source]) -> V
     )
 
 
-# Former names, which are released.
-tell = snapshot_for_command
-plan_beside = plan_from_local_snapshot
+keep_former_names(__name__)

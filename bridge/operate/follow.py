@@ -35,7 +35,9 @@ from bridge.model.reasons import ADVANCING, Reason
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, WaitUntil
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.read import read_swarm_view
-from bridge.operate.requests import SYNC_WILL_DO_IT, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import SYNC_WILL_DO_IT
+from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
 
@@ -254,6 +256,4 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
     return request
 
 
-# Former names, which are released.
-NotFollowed = RequestTimedOut
-follow = wait_for_request
+keep_former_names(__name__)

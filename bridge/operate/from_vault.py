@@ -14,7 +14,6 @@ from bridge.decide.commands.vault_requests import (
     require_no_later_command,
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
-from bridge.former_paths import retired_names
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.configuration.desired import Desired
 from bridge.model.stored.requests import Approval
@@ -26,6 +25,7 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
 from bridge.operate.fresh_read import read_vault_paths_of_secrets
 from bridge.operate.requests import Operator
+from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 
@@ -82,8 +82,6 @@ class OperatorForVaultRequests(Operator):
         names = {secret.name for secret in self._desired_secrets(self._view)}
         names.update(version.secret for version in self._versions_of_this_instance(""))
         return parse_request(fields, sorted(names))
-
-    understand = parse_request  # released name
 
     def carry_out(self, request: VaultRequest) -> str:
         """Return the command's reply. Raises ``BadRequest``, and as the command does."""
@@ -150,9 +148,4 @@ class OperatorForVaultRequests(Operator):
         self.changes = LabelChanges(put, drop or [])
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-VaultOperator = OperatorForVaultRequests
-Origin = RequestOrigin
+keep_former_names(__name__)

@@ -64,12 +64,13 @@ from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.observe.swarm.read import read_swarm_view
-from bridge.operate.refusal import RequestRefused as RequestRefused  # noqa: PLC0414 - a released path
+from bridge.operate.refusal import RequestRefused
 from bridge.operate.rollback import (
     choose_rollback_target,
     target_may_be_revoked_error,
     with_alternative_rollback_target,
 )
+from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
@@ -573,8 +574,6 @@ class Operator:
                 )
         return self._unread_path_warnings(name, view, fresh, "a newer write there is not awaited")
 
-    expect_latest_writes = add_latest_vault_writes_to_wait_for  # released name
-
     def forget(self, name: str, why: str) -> str:
         """Release a secret that is no longer in the configuration.
 
@@ -856,5 +855,4 @@ def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool)
         raise RequestRefused(f"nothing of {name} is revoked", hint=hint)
 
 
-# Former names, which are released.
-WishRefused = RequestRefused
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from typing import Protocol
 from bridge.config import Configuration
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 
@@ -34,9 +35,6 @@ class Sink(Protocol):
 
     def close(self) -> None:
         """Stop within a second or two."""
-
-
-Outlet = Sink  # its released name
 
 
 class SinkDispatcher:
@@ -84,5 +82,4 @@ class SinkDispatcher:
             self._log.error(Event.OUTLET_FAILED, outlet=sink.name, error=describe_traceback(error))
 
 
-# Former names, which are released.
-Publishing = SinkDispatcher
+keep_former_names(__name__)

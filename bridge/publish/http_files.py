@@ -12,6 +12,7 @@ from typing import Generic, TypeVar
 
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 from bridge.runtime.text_files import path_loadable_by_openssl, read_text
 
@@ -139,12 +140,8 @@ class Token:
             return False
         return hmac.compare_digest(credential, self._content)
 
-    admits = accepts  # released name
-
 
 _TOKEN_HINT = "it holds the token that each request must bring, see `http.token_file`"  # noqa: S105
 
 
-# Former names, which are released.
-BadWebFile = UnusableHttpServerFile
-Followed = AutoReloadedValue
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, ReceiverState, messages_of
 from bridge.runtime.counters import Counters, NotificationOutcome
@@ -105,16 +106,12 @@ class DeliveryQueue:
         else:
             self._dropping = False
 
-    post = enqueue  # released name
-
     def request_stop(self) -> None:
         """Tell the thread to exit once the queue is empty, or to give up if the queue is full."""
         try:
             self._queue.put_nowait(None)
         except queue.Full:
             self._given_up.set()
-
-    leave = request_stop  # released name
 
     def wait(self, seconds: float) -> None:
         """Wait for the thread to exit, then stop its retries; a request in flight is left alone."""
@@ -210,6 +207,4 @@ class NotificationSink:
             delivery_queue.wait(max(0.0, deadline - time.monotonic()))
 
 
-# Former names, which are released.
-Courier = DeliveryQueue
-Notifications = NotificationSink
+keep_former_names(__name__)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from bridge.released import keep_former_names
 from bridge.report.http.answers import RouteHandler
 from bridge.report.http.probes import leader, livez, readyz, status
 from bridge.report.metrics.exporter import Metrics
@@ -25,5 +26,4 @@ def route_handlers(metrics: Metrics) -> Mapping[str, RouteHandler]:
     }
 
 
-# Former names, which are released.
-pages = route_handlers
+keep_former_names(__name__)

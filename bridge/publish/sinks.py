@@ -6,6 +6,7 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.publish import Sink
 from bridge.publish.notifications import NotificationSink
 from bridge.publish.web import HttpSink
+from bridge.released import keep_former_names
 from bridge.runtime.counters import NOTIFICATIONS
 from bridge.runtime.logs import Log
 
@@ -20,5 +21,4 @@ def create_sinks(heartbeat: Heartbeat, log: Log) -> tuple[Sink, ...]:
     return (HttpSink(heartbeat, log), NotificationSink(log, NOTIFICATIONS))
 
 
-# Former names, which are released.
-outlets = create_sinks
+keep_former_names(__name__)

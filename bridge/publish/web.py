@@ -17,6 +17,7 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 if TYPE_CHECKING:
@@ -277,6 +278,4 @@ def _is_ip_address(name: str) -> bool:
     return True
 
 
-# Former names, which are released.
-Web = HttpSink
-is_our_name = is_allowed_host
+keep_former_names(__name__)

@@ -38,7 +38,3 @@ def find_adoptable_by_name(
     """
     names = (s.name for s in swarm.secrets if is_named_like_hand_made_version(name, s.name))
     return adoptable_by_patterns(instance, (*patterns, *names), swarm)
-
-
-made_for = find_adoptable_by_name
-hand_made_by_name = hand_made_secret_ids_by_name

@@ -11,6 +11,7 @@ from rich.text import Text
 
 from bridge import encode
 from bridge.model.reporting.findings import Finding, Level, lacks_rights
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import FAILED, HELD, counted, wrapped
 
 _STYLES = {Level.OK: "", Level.NOTE: "", Level.WARNING: HELD, Level.ERROR: FAILED}
@@ -66,5 +67,4 @@ def findings_summary(findings: Iterable[Finding]) -> str:
     return ", ".join(parts) + "."
 
 
-# Former names, which are released.
-in_sum = findings_summary
+keep_former_names(__name__)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from importlib import import_module
 
-from bridge.former_paths import retired_names
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
+from bridge.released import keep_former_names
 from bridge.report.next_step import next_step
 
 
@@ -40,4 +40,4 @@ def remedy(
     return next_step(condition, service=service)
 
 
-__getattr__ = retired_names(__name__)
+keep_former_names(__name__)

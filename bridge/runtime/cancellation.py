@@ -24,6 +24,7 @@ from queue import Empty
 from typing import TypeVar
 
 from bridge.errors import Cancelled
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.wakeup import Mailbox
 
@@ -88,8 +89,6 @@ class Cancellation:
         other._state = self._state
         return other
 
-    also = with_condition  # released name
-
     def for_background_thread(self, lost: Callable[[], bool] = lambda: False) -> Cancellation:
         """Return a cancellation that fires with this one, for a thread that nobody waits for.
 
@@ -99,8 +98,6 @@ class Cancellation:
         other = Cancellation(lost, self._clock)
         other._state, other._in_place = self._state, True
         return other
-
-    in_place = for_background_thread  # released name
 
     def cancel(self) -> None:
         """Request a stop; safe in a signal handler, and from any thread."""
@@ -114,20 +111,14 @@ class Cancellation:
         """Whether a stop was requested."""
         return self._state.at is not None
 
-    asked = is_stop_requested  # released name
-
     @property
     def has_abandoned_write(self) -> bool:
         """Whether a write was abandoned before it was answered."""
         return self._state.unfinished
 
-    unfinished = has_abandoned_write  # released name
-
     def record_abandoned_write(self) -> None:
         """Record that a write was abandoned, and may still take effect."""
         self._state.unfinished = True
-
-    abandon_write = record_abandoned_write  # released name
 
     @contextlib.contextmanager
     def grace(self, seconds: float = GRACE) -> Generator[None]:
@@ -150,8 +141,6 @@ class Cancellation:
         with self.grace():
             yield
 
-    whole = with_grace_period  # released name
-
     def raise_if_cancelled(self) -> None:
         """Raise if the caller must stop.
 
@@ -164,8 +153,6 @@ class Cancellation:
             raise Cancelled("it was asked to stop")
         if not self._state.graces and self._lost():
             raise Cancelled("the leader's lease is lost")
-
-    check = raise_if_cancelled  # released name
 
     def sleep(self, seconds: float) -> None:
         """Sleep. Raises ``Cancelled``."""
@@ -248,3 +235,6 @@ def _result_that_raises(error: BaseException) -> _Result:
         raise error
 
     return answer
+
+
+keep_former_names(__name__)

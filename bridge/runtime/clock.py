@@ -15,6 +15,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
+from bridge.released import keep_former_names
+
 MIN_CLOCK_STEP = 0.5
 """The smallest jump of the wall clock, in seconds, that counts as a step."""
 
@@ -57,8 +59,6 @@ class Clock:
         """The offset of this clock from the boot clock, in seconds."""
         return self._ahead
 
-    ahead = boot_offset  # released name
-
     def resynchronize(self) -> float:
         """Resynchronise with the wall clock; return the size of its step, or 0 if it had none."""
         ahead = self._measure_offset()
@@ -67,8 +67,6 @@ class Clock:
             return 0.0
         self._ahead = ahead
         return step
-
-    follow = resynchronize  # released name
 
     def _measure_offset(self) -> float:
         """Return the offset of the wall clock from the boot clock.
@@ -79,3 +77,6 @@ class Clock:
         readings = [(self.boot(), self._wall(), self.boot()) for _ in range(_READINGS)]
         before, wall, _ = min(readings, key=lambda reading: reading[2] - reading[0])
         return wall - before
+
+
+keep_former_names(__name__)

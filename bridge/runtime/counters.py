@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Generic, TypeVar
 
+from bridge.released import keep_former_names
+
 
 class RequestOutcome(StrEnum):
     """The outcome of a request to a server; unrelated to a credential's ``RequestOutcome``."""
@@ -61,6 +63,4 @@ NOTIFICATIONS = Counters(NotificationOutcome)
 """All notifications of this process."""
 
 
-# Former names, which are released.
-Delivery = NotificationOutcome
-Ending = RequestOutcome
+keep_former_names(__name__)

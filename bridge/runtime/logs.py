@@ -21,6 +21,7 @@ from typing import Any, Protocol, TextIO, cast
 
 from bridge import encode
 from bridge.model.reporting.events import EVIDENCE_ONLY_EVENTS
+from bridge.released import keep_former_names
 
 
 def describe_traceback(error: BaseException) -> str:
@@ -232,8 +233,4 @@ def _configure_structlog(stream: TextIO, level: int, renderers: list[Any]) -> No
     )
 
 
-# Former names, which are released.
-configure_brief = configure_for_progress_display
-where = describe_traceback
-let_go = discard_unwritable_output
-identify = add_instance_and_bridge_to_logs
+keep_former_names(__name__)

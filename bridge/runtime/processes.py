@@ -9,6 +9,8 @@ import re
 import socket
 from pathlib import Path
 
+from bridge.released import keep_former_names
+
 _PR_SET_NO_NEW_PRIVS = 38
 
 
@@ -112,8 +114,4 @@ def _process_start_time(pid: str) -> str:
     return "" if fields[0] in "ZX" else fields[19]
 
 
-# Former names, which are released.
-this_process = unique_id_of_this_process
-namespace_of = boot_and_pid_namespace_of
-has_ended = has_exited
-is_launched = was_started_by_launcher
+keep_former_names(__name__)

@@ -15,6 +15,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
+from bridge.released import keep_former_names
+
 MIB = 1024 * 1024
 MAX_FILE_BYTES = 16 * MIB
 _CHUNK_BYTES = 64 * 1024
@@ -143,5 +145,4 @@ def path_loadable_by_openssl(path: str) -> str:
         return f"/proc/self/fd/{_pem_copies[path]}"
 
 
-# Former names, which are released.
-pem_path = path_loadable_by_openssl
+keep_former_names(__name__)

@@ -11,6 +11,8 @@ from threading import Lock
 from time import monotonic
 from typing import Generic, TypeVar
 
+from bridge.released import keep_former_names
+
 _T = TypeVar("_T")
 
 
@@ -56,8 +58,6 @@ class Wakeup:
         """Wake the sleeping thread. If none is sleeping, the next ``wait`` returns at once."""
         self._wakeups.put(None)
 
-    ring = wake  # released name
-
     def wait(self, seconds: float) -> bool:
         """Sleep for up to ``seconds``; return whether a wakeup arrived."""
         try:
@@ -72,4 +72,5 @@ class Wakeup:
             while True:
                 self._wakeups.get(0.0)
 
-    silence = clear  # released name
+
+keep_former_names(__name__)

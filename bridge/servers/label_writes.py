@@ -10,6 +10,7 @@ from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.state_size import fit_labels_to_limit
 from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
 from bridge.model.versions.names import state_config_name
+from bridge.released import keep_former_names
 from bridge.servers.swarm.writable import WritableSwarm
 
 
@@ -143,6 +144,4 @@ def _with_label_changes(
     return kept | {key: value for key, value in put.items() if key not in changed_by_others}
 
 
-# Former names, which are released.
-write_refusals = store_refused_writes
-write_state = write_state_config_labels
+keep_former_names(__name__)

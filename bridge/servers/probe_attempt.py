@@ -11,6 +11,7 @@ import threading
 import requests
 
 from bridge.model.configuration.probe import Probe
+from bridge.released import keep_former_names
 from bridge.servers.tls import TlsAdapter, client_context, tls_failure_reason
 
 
@@ -36,8 +37,6 @@ class ProbeAttempt:
         if process and process.poll() is None:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
-
-    give_up = abort  # released name
 
     def _run_command(self) -> str:
         timeout = self._probe.timeout
@@ -90,5 +89,4 @@ class ProbeAttempt:
         return "" if status == probe.expect else f"its URL answered with status {status}"
 
 
-# Former names, which are released.
-Attempt = ProbeAttempt
+keep_former_names(__name__)

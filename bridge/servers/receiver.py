@@ -20,6 +20,7 @@ from typing import Any
 from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.configuration.settings import is_loopback
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 _COMMON_SCHEMES = """
@@ -259,6 +260,4 @@ def _display_name(receiver: Receiver, service: Any) -> str:
     return f"{receiver.url_file} ({service.schema}://)"
 
 
-# Former names, which are released.
-doubts = url_warnings
-service_of = apprise_service_for
+keep_former_names(__name__)

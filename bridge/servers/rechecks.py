@@ -29,6 +29,7 @@ from bridge.model.configuration.probe import Precheck
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.database_login import log_in
 
@@ -95,8 +96,6 @@ class PeriodicLoginChecks:
         login = {key: fields.get(key, "") for key in ("username", "password")}
         url = str(accepted_by) if accepted_by else None
         self._logins[secret, identity] = _Login(login, self._clock(), url, url is None)
-
-    keep = remember_login  # released name
 
     def refusals(
         self, secrets: Iterable[DesiredSecret], versions: Iterable[SecretVersion]
@@ -183,5 +182,4 @@ def _try_login_and_return_refusal(precheck: Precheck, login: _Login) -> str | No
     return None if login.inconclusive else refusal or None
 
 
-# Former names, which are released.
-Rechecks = PeriodicLoginChecks
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import path_loadable_by_openssl
 
 
@@ -139,6 +140,4 @@ _DEFAULT_HINT = (
 )
 
 
-# Former names, which are released.
-tls_reason = tls_failure_reason
-causes = cause_chain
+keep_former_names(__name__)

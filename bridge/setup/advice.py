@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
-from bridge.former_paths import retired_names
 from bridge.keys.durations import duration_text
 from bridge.model.swarm.spec import parallelism_of
+from bridge.released import keep_former_names
 
 Json = Mapping[str, Any]
 
@@ -287,8 +287,4 @@ def _missing_health_check_advice(
     )
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-advice = rollout_safety_advice
+keep_former_names(__name__)

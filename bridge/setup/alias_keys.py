@@ -12,6 +12,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import docker_base_name_of_file
+from bridge.released import keep_former_names
 from bridge.setup.stack_file import Stack
 
 
@@ -60,6 +61,4 @@ def _may_deploy_use_alias(name: str, instance: str, swarm: SwarmView) -> bool:
     return version is None or withholding_cause(version, HandoutPurpose.DEPLOY) is None
 
 
-# Former names, which are released.
-alias_names = secret_names_by_alias
-alias_keys = stack_keys_naming_aliases
+keep_former_names(__name__)

@@ -10,6 +10,7 @@ from dataclasses import field as made_by
 from bridge.encode.yaml import inline
 from bridge.model.configuration.auth import METHODS
 from bridge.model.versions.names import is_valid_alias
+from bridge.released import keep_former_names
 
 MOUNTED_SECRETS_FOLDER = "/run/secrets"
 """Folder in which a task of the swarm finds its Docker secrets."""
@@ -170,11 +171,6 @@ def config_text(answers: Answers) -> str:
     return "\n".join(lines).rstrip("\n") + "\n"
 
 
-def secrets_text(answers: Answers) -> str:
-    """Return only the section ``secrets``, as a file to include."""
-    return "\n".join(_secret_lines(answers)) + "\n"
-
-
 def _vault_lines(answers: Answers) -> Iterator[str]:
     yield "vault:"
     yield f"  address: {yaml_scalar(answers.address)}"
@@ -265,6 +261,4 @@ def _service_lines(secret: InitialSecret) -> Iterator[str]:
         yield f"      {yaml_scalar(service)}: {{{written}}}"
 
 
-# Former names, which are released.
-FirstSecret = InitialSecret
-scalar = yaml_scalar
+keep_former_names(__name__)

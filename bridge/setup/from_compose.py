@@ -17,8 +17,8 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
+from bridge.released import keep_former_names
 from bridge.setup.databases import DATABASE, REDIS
-from bridge.setup.first_config import InitialSecret
 from bridge.setup.pairs import certificate_and_key_pair_warnings
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
 
@@ -251,25 +251,4 @@ def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[st
         services[service] = [services[service], file]
 
 
-def secrets_of(
-    compose: Mapping[str, Any], stack: str, path: str, field: str
-) -> tuple[tuple[InitialSecret, ...], tuple[str, ...], tuple[str, ...]]:
-    """Return the secrets of one file, and the keys that are not external and that are unused.
-
-    A ``InitialSecret`` holds only the last target of each service; ``convert`` returns all.
-    """
-    parsed = Stack()
-    parsed.add(
-        compose, lambda key, message: ConfigProblem(stack, 0, ".".join(map(str, key)), message), {}
-    )
-    parsed.name = stack
-    result = convert(parsed, "", path, field)
-    secrets = []
-    for name, entry in result.secrets.items():
-        files = {s: f[-1] if isinstance(f, list) else f for s, f in entry["services"].items()}
-        secrets.append(InitialSecret(name, entry["kv"]["path"], field, tuple(files), files))
-    return tuple(secrets), result.not_external, result.unused
-
-
-# Former names, which are released.
-Converted = ConvertedSecrets
+keep_former_names(__name__)

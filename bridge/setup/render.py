@@ -19,6 +19,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import docker_base_name_of_file
+from bridge.released import keep_former_names
 from bridge.setup.alias_keys import secret_names_by_alias
 from bridge.setup.stack_file import Stack
 
@@ -50,8 +51,6 @@ class CurrentNames:
         current = {key: self.current[name] for key, name in keys.items() if name in self.current}
         needed = set(keys.values())
         return CurrentNames(current, tuple(name for name in self.absent if name in needed))
-
-    by_key = by_stack_key  # released name
 
     def without(self, keys: Collection[str]) -> CurrentNames:
         """Return the names without some keys; a secret without a version is still absent."""
@@ -331,12 +330,4 @@ def _secrets_used_by_stacks(desired: Desired, swarm: SwarmView) -> Iterator[tupl
                 )
 
 
-# Former names, which are released.
-keys_in_files = secret_names_by_key_from_stack_files
-keys_in_configuration = secret_names_by_key_from_configuration
-assumed_keys = secrets_with_unknown_stack_key
-Names = CurrentNames
-merged = merge_names
-override = compose_override
-own_configs = own_configs_override
-variables = version_variables
+keep_former_names(__name__)

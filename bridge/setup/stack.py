@@ -9,6 +9,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.configuration.settings import vault_policy_and_role_name
+from bridge.released import keep_former_names
 from bridge.setup.first_config import CREDENTIALS, Answers
 
 PREFIX = "vault_"
@@ -115,8 +116,4 @@ def commands_to_create_login_secrets(answers: Answers, prefix: str = PREFIX) -> 
     )
 
 
-# Former names, which are released.
-docker_secrets = login_secret_names_by_purpose
-secret_commands = commands_to_create_login_secrets
-template = documented_stack_text
-stack = stack_text
+keep_former_names(__name__)

@@ -11,6 +11,8 @@ from typing import Any
 from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
+from bridge.released import keep_former_names
+from bridge.released import run_settings as released
 from bridge.runtime.text_files import MIB
 from bridge.setup.databases import looks_like_database, looks_like_redis
 
@@ -49,8 +51,6 @@ class StackSecret:
         """Return the name, less a version that is an unset variable. Raises ``ConfigError``."""
         return require_resolved(_UNSET_VERSION.sub("", self.name), self.locate)
 
-    known_name = name_without_unset_version  # released name
-
 
 @dataclass(frozen=True, slots=True)
 class StackReference:
@@ -88,6 +88,7 @@ class Stack:
         redis_servers: The services that seem to be Redis, or a fork of it.
         workers: The services whose tasks seem to exit with 0 and be restarted.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
+        run_settings: The settings of each service that ``may_finish`` reads.
     """
 
     name: str = ""
@@ -100,6 +101,7 @@ class Stack:
     databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
+    run_settings: dict[str, dict[str, str]] = field(default_factory=dict, kw_only=True)
 
     def add(
         self,
@@ -132,6 +134,12 @@ class Stack:
             self.services[service] = (
                 self._merge_secret_references(earlier, references) if earlier else references
             )
+            written = released.read_run_settings(settings, partial(interpolate, environ=environ))
+            self.run_settings.setdefault(service, {}).update(written)
+
+    def may_finish(self, service: str) -> bool:
+        """Return whether a service looks like a job. Offered to programs; the bridge never asks."""
+        return released.may_finish(self.run_settings.get(service, {}))
 
     def _note_ignored_include_or_extends(self, note: ConfigProblem) -> None:
         self.notes.append(note)
@@ -166,8 +174,6 @@ class Stack:
             # The files that were not followed may declare them.
             raise ConfigError(tuple(self.unfollowed) or missing)
         return {reference.key: self.secrets[reference.key] for reference in references}
-
-    used = used_secrets  # released name
 
 
 def _restart_delay(service: Mapping[str, Any]) -> float:
@@ -312,5 +318,4 @@ def _expand_variable_expression(
     return unset(name) if unset else ""
 
 
-# Former names, which are released.
-resolved = require_resolved
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ import re
 from dataclasses import dataclass
 
 from bridge.encode import shell
+from bridge.released import keep_former_names
 from bridge.sidecar.engine import Json
 
 PAGE = "docs/how-to/run-on-other-hosts.md"
@@ -41,8 +42,6 @@ class EngineSecurityOptions:
         """Whether the engine runs with `userns-remap`."""
         return self.root != (0, 0)
 
-    remaps = uses_userns_remap  # released name
-
     def socket_denied_message(self, socket: str) -> str:
         """Return the message for a proxy that may not open a socket: each cause and its remedy."""
         causes = []
@@ -55,8 +54,5 @@ class EngineSecurityOptions:
             f"it may not open {socket}: {'; '.join(causes)}. Or run the bridge with systemd: {PAGE}"
         )
 
-    denial = socket_denied_message  # released name
 
-
-# Former names, which are released.
-Confinement = EngineSecurityOptions
+keep_former_names(__name__)

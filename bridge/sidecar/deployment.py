@@ -17,6 +17,7 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
+from bridge.released import keep_former_names
 from bridge.report.policy.engine import haproxy_config
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
@@ -112,8 +113,6 @@ class Deployment:
                 references[secret_path(reference["File"]["Name"])] = reference
         return references
 
-    rotated = property(lambda self: self.rotated_references)  # released name
-
     def read_secrets(self) -> dict[str, bytes]:
         """Return the secrets that a new task would have, by their paths."""
         secrets, launcher = self.stack.secrets, self.launcher
@@ -142,8 +141,6 @@ class Deployment:
                 rules[key] = file, present, updated_haproxy_rules(present, generated)
         return rules
 
-    rules = property(lambda self: self.haproxy_rules)  # released name
-
     @cached_property
     def origin(self) -> DeployOrigin:
         """The files that a deploy would apply, and their folder."""
@@ -167,8 +164,6 @@ class Deployment:
             return None
         return stale_copy_warning(deployed)
 
-    staleness = stale_folder_warning  # released name
-
     def _status_page_token_secrets(self) -> list[BridgeStackSecret]:
         return [secret for secret in self.stack.secrets.values() if secret.key == publishing.TOKEN]
 
@@ -182,8 +177,6 @@ class Deployment:
         proxy = self.services.get(f"{self.launcher.stack}_{guarding.SERVICE}")
         is_guard = proxy and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
         return self.deployed_image(publishing.SERVICE if is_guard else guarding.SERVICE)
-
-    deployed_haproxy = deployed_haproxy_image  # released name
 
     def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
         """Write ``deploy.sh``, which the launcher runs, and the files that it needs.
@@ -260,7 +253,4 @@ def _read_file(file: Path) -> bytes:
         raise ConfigError((problem,)) from None
 
 
-# Former names, which are released.
-adopt_environment = export_stack_environment
-install_secrets = write_secret_files
-updated_rules = updated_haproxy_rules
+keep_former_names(__name__)

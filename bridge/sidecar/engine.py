@@ -20,6 +20,7 @@ from bridge.errors import SwarmRefused, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config_name
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
+from bridge.released import keep_former_names
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 
 Json = dict[str, Any]
@@ -159,8 +160,6 @@ class OperatorEngine:
                 return f"{image}@{digest}"
         return image
 
-    pinned = image_with_digest  # released name
-
     def tag_pinned_image(self, image: str, stack: str) -> None:
         """Give a pinned image a tag of its own, if it would lose its digest with its present tag.
 
@@ -170,8 +169,6 @@ class OperatorEngine:
         if digest and digest == self.api.inspect_image(image)["Id"]:
             repository, _ = parse_repository_tag(name)
             self.api.tag(digest, repository, f"{stack}-{digest.partition(':')[2][:12]}")
-
-    keep = tag_pinned_image  # released name
 
     def is_socket_denied_to_tasks(self, socket: str, user: str, image: str) -> bool:
         """Return whether a container that is confined like a task may not open a socket here."""
@@ -190,8 +187,6 @@ class OperatorEngine:
             return bool(self.api.wait(container)["StatusCode"] == errno.EACCES)
         finally:
             self.api.remove_container(container, force=True)
-
-    denies_socket = is_socket_denied_to_tasks  # released name
 
     def read_secrets(
         self, names: Mapping[str, str], service: Json | None, stack: str, image: str
@@ -289,5 +284,4 @@ class OperatorEngine:
             self.api.remove_service(service["ID"])
 
 
-# Former names, which are released.
-Engine = OperatorEngine
+keep_former_names(__name__)

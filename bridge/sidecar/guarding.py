@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 
 from bridge.model.swarm.service import GUARD_LABEL
+from bridge.released import keep_former_names
 from bridge.setup.stack import render_stack_template
 
 SERVICE = "proxy"
@@ -42,5 +43,4 @@ def stack_with_guard(stack: str) -> str | None:
     )
 
 
-# Former names, which are released.
-guarded = stack_with_guard
+keep_former_names(__name__)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from bridge import encode
 from bridge.config.vault_variables import FILE_VARIABLES
+from bridge.released import keep_former_names
 from bridge.runtime.processes import this_host
 from bridge.runtime.text_files import read_bytes
 
@@ -47,8 +48,6 @@ class Launcher:
         """The file with the digest of the files that this folder deployed last."""
         return self.stack_file.with_suffix(".deployed")
 
-    record = digest_file  # released name
-
     def read_deployed_digest(self) -> str:
         """Return the digest in that file; empty if it cannot be read."""
         try:
@@ -78,3 +77,6 @@ class Launcher:
         }
         template = resources.files("bridge.sidecar").joinpath("launcher.sh").read_text("utf-8")
         return re.sub(r"@(\w+)@", lambda match: encode.shell(values[match[1]]), template)
+
+
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass
 
+from bridge.released import keep_former_names
 from bridge.sidecar.engine import Json
 
 _FILES = "vault-bridge-deployed-files"
@@ -55,8 +56,6 @@ class DeployOrigin:
             return False  # its record is missing after a timeout, or in a fresh checkout
         return deployed.files not in (self.files, base)
 
-    would_undo = would_undo_deployed_edit  # released name
-
 
 def digest_of_file_contents(*contents: bytes) -> str:
     """Return the digest of files, as an origin records it."""
@@ -71,5 +70,4 @@ def stale_copy_warning(deployed: DeployOrigin) -> str:
     )
 
 
-# Former names, which are released.
-Origin = DeployOrigin
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from bridge.errors import BridgeError, Exit, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.text.masking import mask_engine_text
+from bridge.released import keep_former_names
 from bridge.sidecar import guarding
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, IMAGE_ID, Deployment
 from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
@@ -257,9 +258,4 @@ def _digest(content: bytes | None) -> str:
     return hashlib.sha256(content or b"").hexdigest()
 
 
-# Former names, which are released.
-Expected = ExpectedDeployment
-up_to_date = up_to_date_tasks
-waiting_for = why_not_converged
-wait = wait_for_deploy
-keep_in_step = roll_back_mismatched_service
+keep_former_names(__name__)

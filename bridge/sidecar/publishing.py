@@ -6,7 +6,7 @@ knows the status.
 
 from __future__ import annotations
 
-from bridge.setup.stack import render_stack_template
+from bridge.released import keep_former_names
 
 SERVICE = "status"
 """Key of the service, and of its Docker config."""
@@ -62,22 +62,4 @@ def status_haproxy_config(port: int = PORT, *, tls: bool = False) -> str:
     return _RULES.format(listen=PORT, port=port, tls=" check-ssl verify none" * tls)
 
 
-def stack_with_status_service(stack: str, port: int) -> str:
-    """Add the service that publishes the page to the text of a stack.
-
-    A released function. ``init`` passes the port to ``bridge.setup.stack.stack_text`` instead.
-    """
-    token = f'{{source: {TOKEN}, target: {TOKEN}, uid: "65532", gid: "65532", mode: 0400}}'
-    service = render_stack_template("status", port=port)
-    for before, after in (
-        ("    volumes:\n", f"      - {token}\n    volumes:\n"),
-        ("\nconfigs:\n", f"\n{service}\nconfigs:\n  {SERVICE}: {{file: ./{RULES}}}\n"),
-        ("\nnetworks:\n", f"  {TOKEN}: {{file: ./{TOKEN}}}\n\nnetworks:\n"),
-    ):
-        stack = stack.replace(before, after, 1)
-    return stack
-
-
-# Former names, which are released.
-rules = status_haproxy_config
-published = stack_with_status_service
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from typing import Any
 from bridge.config.yaml_file import read
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.model.swarm.service import GUARD_LABEL
+from bridge.released import keep_former_names
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
@@ -61,13 +62,9 @@ class StackFile:
         """Whether the stack publishes the status page."""
         return publishing.SERVICE in self.services
 
-    publishes = publishes_status_page  # released name
-
     def provides_path(self, path: str) -> bool:
         """Return whether the stack puts a path into the bridges' containers."""
         return any(map(PurePosixPath(path).is_relative_to, (*self.secrets, *self.mounts)))
-
-    provides = provides_path  # released name
 
 
 def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
@@ -166,5 +163,4 @@ def _parse_secret_definition(key: str, definition: Json, folder: Path) -> Bridge
     return BridgeStackSecret(key, file=folder / definition["file"])
 
 
-# Former names, which are released.
-StackSecret = BridgeStackSecret
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.text.statements import statements_as_sql_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -119,9 +120,4 @@ def rounded_up_duration(seconds: float) -> str:
     )
 
 
-# Former names, which are released.
-sql_of = statements_as_sql_text
-closes_connections = statements_close_connections
-check_whole_login = check_username_and_password
-check_rules = check_capabilities
-span = rounded_up_duration
+keep_former_names(__name__)

@@ -51,6 +51,7 @@ from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Identity, Source
+from bridge.released import keep_former_names
 from bridge.sources.validation import ValidationErrors
 
 if TYPE_CHECKING:
@@ -299,6 +300,4 @@ def config_keys_of(source: Source, desired: Desired) -> str:
     return ", ".join(keys)
 
 
-# Former names, which are released.
-Prepared = PreparedCredential
-keys_of = config_keys_of
+keep_former_names(__name__)

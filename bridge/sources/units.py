@@ -17,6 +17,7 @@ from math import ceil, inf
 
 from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.sources.kinds import kind_of
 
 MIN_SOURCES_TO_LIST = 3
@@ -79,14 +80,10 @@ class ReadUnits:
             for unit in group_into_read_units(self.sources)
         )
 
-    follow = set_sources  # released name
-
     @property
     def next_retry_at(self) -> float:
         """The earliest time at which an unlistable folder is retried; infinity if there is none."""
         return min((retry_at for retry_at, _ in self._unlistable.values()), default=inf)
-
-    changes = next_retry_at  # released name
 
     @property
     def folders(self) -> Iterator[tuple[ReadUnit, UnbatchedReason | None]]:
@@ -108,8 +105,6 @@ class ReadUnits:
                 units.append(unit)
         return tuple(units)
 
-    at = units_at  # released name
-
     def mark_unlistable(self, unit: ReadUnit, reason: UnbatchedReason, now: float) -> None:
         """Record that a unit's folder cannot be listed."""
         if unit.folder:
@@ -120,13 +115,9 @@ class ReadUnits:
             )
             self._unlistable[scope] = now + RETRY_LISTING_SECONDS, reason
 
-    learn = mark_unlistable  # released name
-
     def retry_all_folders(self) -> None:
         """Retry all folders, since a new login may have more capabilities."""
         self._unlistable.clear()
-
-    relearn = retry_all_folders  # released name
 
     def _why_folder_cannot_be_listed(self, unit: ReadUnit) -> UnbatchedReason | None:
         if unit.folder is None:
@@ -145,6 +136,4 @@ def _namespace_and_mount(folder: Folder) -> _Mount:
     return folder.namespace, folder.mount
 
 
-# Former names, which are released.
-units_of = group_into_read_units
-Units = ReadUnits
+keep_former_names(__name__)

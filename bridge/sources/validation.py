@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
+from bridge.released import keep_former_names
 
 ValidationErrors = Iterator[tuple[tuple[str | int, ...], str]]
 """Configuration errors: the key path from the top of the file, and a message without values."""
@@ -66,9 +67,4 @@ def misplaced_precheck_errors(name: str, secret: Mapping[str, Any]) -> Validatio
         yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"
 
 
-# Former names, which are released.
-Mistakes = ValidationErrors
-mapping = as_mapping
-of_template = template_config_errors
-of_credential = credential_content_config_errors
-of_precheck = misplaced_precheck_errors
+keep_former_names(__name__)

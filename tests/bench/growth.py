@@ -18,7 +18,8 @@ from typing import Any, cast
 from bridge.config import Configuration
 from bridge.loop.reconcile import Reconciler
 from bridge.loop.wiring import Wiring
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.runtime import logs
 from bridge.runtime.clock import Clock as TwoClocks
 from bridge.servers.swarm import Swarm

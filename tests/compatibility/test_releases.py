@@ -32,7 +32,7 @@ def test_nothing_that_was_offered_is_gone():
 
 
 def test_every_released_function_and_class_still_imports():
-    """A moved module needs a line in ``bridge/former_paths.py``, a moved name an alias."""
+    """A moved module needs a line in ``bridge/former_paths.py``, a name one in ``released``."""
     gone = [line for line in sorted(released("importable.txt")) if not is_importable(line)]
     assert gone == []
 

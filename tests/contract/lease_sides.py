@@ -11,7 +11,8 @@ from typing import cast
 
 import requests
 
-from bridge.model.configuration.settings import AppRole, Custody, VaultSettings
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.settings import Custody, VaultSettings
 from bridge.model.versions.documents import Life
 from bridge.observe.vault.read import parse_lifetime
 from bridge.servers.vault import IssuedCredential, Leases, Vault

@@ -19,7 +19,8 @@ from typing import Any, cast
 from docker.errors import APIError, NotFound
 
 from bridge.errors import OutOfSequence, SwarmRefused
-from bridge.model.configuration.settings import DockerSettings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

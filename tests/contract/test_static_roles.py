@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault import Vault
 from bridge.servers.vault.static import Password, StaticRoleClient

@@ -11,7 +11,9 @@ from typing import Any
 import pytest
 
 from bridge.errors import VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, TokenFile, VaultSettings
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.report.vault_status.documents import pack_as_string
 from bridge.runtime.cancellation import Cancellation

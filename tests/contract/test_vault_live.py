@@ -11,12 +11,13 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
-from bridge.sources.kv.kind import parse_kv_metadata
+from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 from tests.support.lab import Lab
 from tests.support.processes import eventually

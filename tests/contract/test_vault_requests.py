@@ -5,7 +5,9 @@ from contextlib import closing
 import pytest
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, Custody, TokenFile, VaultSettings
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import Custody, VaultSettings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore
 from bridge.sources.kv.source import KvPath

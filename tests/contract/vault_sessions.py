@@ -5,7 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from bridge.model.configuration.settings import AppRole, Auth, Custody, TokenFile, VaultSettings
+from bridge.model.configuration.auth import Auth
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import Custody, VaultSettings
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from tests.support.answers import Reply, Request, ScriptedServer

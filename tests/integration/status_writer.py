@@ -12,11 +12,11 @@ import pytest
 from bridge.cli.wait.follow import wait_exit_code
 from bridge.cli.wait.reader import RotationStatusReader
 from bridge.config import Configuration
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import (
     DockerSettings,
     Settings,
     StatusSettings,
-    TokenFile,
     VaultSettings,
 )
 from bridge.model.stored.docker_secret import DockerSecret
@@ -24,7 +24,7 @@ from bridge.model.versions.labels import GOOD, identity_labels
 from bridge.publish.vault_status.writer import StatusWriter
 from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
-from bridge.sources.kv.kind import parse_kv_metadata
+from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -7,7 +7,8 @@ from contextlib import closing
 import pytest
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.admin import VaultAdminClient
 from bridge.servers.vault.control_groups import FIRST_PAUSE

@@ -10,7 +10,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.versions.documents import KvDocument
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock

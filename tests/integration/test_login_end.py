@@ -8,7 +8,10 @@ from contextlib import closing
 import pytest
 
 from bridge.errors import LoginRefused, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, CertLogin, TokenFile, VaultSettings
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from tests.integration.own_login import metrics_at, vault_findings
 from tests.support.certificates import Authority, Signer

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from bridge.errors import VaultUnreachable
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.text.times import parse_seconds
 from bridge.servers.vault import Vault
 from tests.integration.own_login import metrics_at, vault_findings

@@ -14,7 +14,8 @@ import yaml
 from requests import HTTPError
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import PathList
 from bridge.servers.vault import Vault

@@ -8,7 +8,8 @@ from contextlib import closing
 import pytest
 
 from bridge.cli.wait.token import UserTokenRenewer
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from tests.integration.vault_status import enable
 from tests.support.processes import eventually

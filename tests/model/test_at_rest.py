@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.operate.requests import RequestRefused
+from bridge.operate.refusal import RequestRefused
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import ids

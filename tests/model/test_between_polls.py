@@ -8,7 +8,8 @@ import pytest
 from bridge.model.configuration.desired import Retain
 from bridge.model.stored.vault_reads import READ, VaultRead, VaultReadAnswer
 from bridge.operate import fresh_read
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.servers.label_writes import write_state_config_labels
 from tests.support.commands import at_rest, read_by_leader, run_command
 from tests.support.fakes import POISON, Crash

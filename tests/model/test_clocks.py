@@ -10,6 +10,7 @@ import io
 import pytest
 
 from bridge.config import Configuration
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import (
     Content,
     Desired,
@@ -21,7 +22,7 @@ from bridge.model.configuration.desired import (
     Retain,
     Rollout,
 )
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.runtime import logs
 from bridge.sources.database.source import DatabaseRole

@@ -32,12 +32,12 @@ from bridge.model.stored.leased import certificate_labels, custody_token_metadat
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.operate.requests import Operator
+from bridge.released.vault_status import build_status_documents
 from bridge.report.notifications.problems import problems_of
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import SECRETS
 from bridge.report.vault_status.inventory import row_exit_code
 from bridge.report.vault_status.pages import row_of
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import NewCredential, PreparedCredential

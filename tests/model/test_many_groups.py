@@ -18,8 +18,10 @@ from bridge.model.configuration.desired import Desired, FileFields, Retain, Roll
 from bridge.model.stored.requests import pause_of
 from bridge.model.versions.labels import UNUSED
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
-from bridge.operate.requests import Operator, RequestRefused
-from bridge.report.vault_status.projection import StatusDocumentBuilder, build_status_documents
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
+from bridge.released.vault_status import build_status_documents
+from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
 from tests.model.judges.promises import ids

@@ -10,9 +10,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from bridge.decide.cycle import decide
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
 from bridge.model.configuration.desired import Mapping as ServiceMapping
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport

@@ -21,6 +21,7 @@ from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
 from bridge.model.reasons import Reason
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
@@ -153,8 +154,6 @@ class PendingVaultSetup:
         for part in parts:
             state = "new" if part in self.missing else "already exists, and is kept"
             yield f"{self.place.name(part)}: {state}"
-
-    lines = preview_lines  # released name
 
     @property
     def writes_something(self) -> bool:
@@ -360,11 +359,4 @@ def read_admin_token(file: str, variable: str) -> str:
     return text
 
 
-# Former names, which are released.
-token_of = read_admin_token
-Differs = ConflictsWithExisting
-Place = CredentialStore
-Files = FileCredentialStore
-DockerSecrets = SwarmCredentialStore
-Grant = PendingVaultSetup
-open_grant = open_vault_setup
+keep_former_names(__name__)

@@ -13,10 +13,11 @@ from click.core import ParameterSource
 
 from bridge.cli.output import say
 from bridge.model.configuration import auth
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.model.configuration.settings import Auth
+    from bridge.model.configuration.auth import Auth
     from bridge.setup.first_config import Answers, InitialSecret
 
 
@@ -252,9 +253,4 @@ def _auth_method_and_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str],
     return auth.key, tuple(files)
 
 
-# Former names, which are released.
-absolute = absolute_path_or_empty
-Given = InitOptions
-answers_to = collect_answers
-refuse_answers = refuse_conflicting_options
-answers_of = answers_from_configuration
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG
 from bridge.errors import SwarmError
+from bridge.released import keep_former_names
 from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
@@ -213,6 +214,4 @@ def _next_steps_for_aliases(answers: Answers, program: str) -> Iterator[str]:
     yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."
 
 
-# Former names, which are released.
-move_to_guard = replace_haproxy_with_guard_if_requested
-files = stack_files_to_write
+keep_former_names(__name__)

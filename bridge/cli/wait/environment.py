@@ -18,6 +18,7 @@ from bridge.keys.vault_variables import (
     vault_from_environment,
     warning_if_http_proxy_is_ignored,
 )
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
 
@@ -131,5 +132,4 @@ def _run_token_helper(helper: str, environ: Mapping[str, str]) -> str:
     return answer.decode(errors="replace")
 
 
-# Former names, which are released.
-connect = open_vault_with_user_token
+keep_former_names(__name__)

@@ -10,6 +10,7 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import FreedValue
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
@@ -308,7 +309,4 @@ def wait_exit_code(verdicts: Verdicts) -> Exit:
     return max((EXIT_CODES[verdict.result] for verdict in verdicts.values()), default=Exit.HELD)
 
 
-# Former names, which are released.
-follow = poll_until_final
-conclusion = closing_lines
-exit_code = wait_exit_code
+keep_former_names(__name__)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore, mount_and_engine_type_of
 
@@ -66,5 +67,4 @@ def vault_time(vault: Vault) -> float:
     return now + 1  # Vault truncates to whole seconds
 
 
-# Former names, which are released.
-split = split_mount_and_path
+keep_former_names(__name__)

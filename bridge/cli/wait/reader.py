@@ -24,6 +24,7 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import KvDocument
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -290,5 +291,4 @@ def _find_version(document: KvDocument, number: int) -> Version | None:
     return Version(number, kv_version.created) if kv_version else None
 
 
-# Former names, which are released.
-Reader = RotationStatusReader
+keep_former_names(__name__)

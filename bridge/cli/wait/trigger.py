@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import TriggerEntry
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import (
@@ -60,14 +61,10 @@ class TriggerWriter:
         except _UnsafeTriggerPath as error:
             self._give_up_on_trigger(full_path, str(error))
 
-    ask = write_once  # released name
-
     def reset(self) -> bool:
         """Let ``write_once`` write again; return whether any trigger was written."""
         written, self._written_at = self._written_at, {}
         return bool(written)
-
-    forget = reset  # released name
 
     def _give_up_on_trigger(self, full_path: str, why: str) -> None:
         self._refused.add(full_path)
@@ -119,5 +116,4 @@ class _UnsafeTriggerPath(Exception):
     """The trigger path in a heartbeat is not safe to write."""
 
 
-# Former names, which are released.
-Triggers = TriggerWriter
+keep_former_names(__name__)

@@ -39,7 +39,6 @@ from bridge.decide.services.retired import (
 )
 from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import SecretTarget
-from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import AskedBy, DesiredSecret
 from bridge.model.configuration.hand_made_names import belongs_to_other_entry
 from bridge.model.cycle.actions import Annotate
@@ -49,6 +48,7 @@ from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import DEPLOY
+from bridge.released import keep_former_names
 
 WARNING_DURATION = 86400.0
 """Seconds for which a stale deploy is shown."""
@@ -387,8 +387,4 @@ def _stale_deploy_message(case: _ServiceSecret, deploy: StaleDeploy) -> str:
     )
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-stale_deploys = plan_stale_deploy_reports
+keep_former_names(__name__)

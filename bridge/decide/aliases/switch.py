@@ -48,6 +48,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALIASED
+from bridge.released import keep_former_names
 
 
 def plan_alias_switches(
@@ -519,5 +520,4 @@ def _unmanaged_alias_warning(secret: str, message: str, steps: Steps) -> Hold:
     return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
 
 
-# Former names, which are released.
-switch_aliases = plan_alias_switches
+keep_former_names(__name__)

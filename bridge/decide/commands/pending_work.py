@@ -17,6 +17,7 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import ALL_SECRETS, VaultErrors
+from bridge.released import keep_former_names
 
 _COMMANDS_NEEDING_VAULT = frozenset(
     {RequestCommand.ROTATE, RequestCommand.RESYNC, RequestCommand.ADOPT}
@@ -43,8 +44,6 @@ class PendingWork:
     def with_failure(self, message: str) -> PendingWork:
         """Return this work with a sentence on a failure added; unchanged if that is empty."""
         return PendingWork(f"{self.text}. {message}", self.parts | {message}) if message else self
-
-    held_up_by = with_delay_reason  # released name
 
 
 def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> PendingWork | None:
@@ -257,10 +256,4 @@ def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
     return _pending_work_from_text("the next credential, if one is due")
 
 
-# Former names, which are released.
-Awaited = PendingWork
-awaited = pending_work_of
-obstacle = why_request_waits
-next_held_by = why_next_credential_waits
-unended = pending_revocations
-maybe_due = pending_next_credential
+keep_former_names(__name__)

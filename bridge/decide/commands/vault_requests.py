@@ -21,6 +21,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
+from bridge.released import keep_former_names
 
 VAULT_OPERATOR_PREFIX = "vault:"
 """The start of an operator's name if the request came through Vault."""
@@ -243,8 +244,4 @@ def _pauses_and_rollbacks_undone_by(
             yield "rollback", rollback.at
 
 
-# Former names, which are released.
-unanswered = unanswered_request_numbers
-dropped = request_numbers_dropped_by_vault
-understand = parse_request
-require_not_overtaken = require_no_later_command
+keep_former_names(__name__)

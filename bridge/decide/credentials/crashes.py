@@ -26,6 +26,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 MAX_REISSUES_FOR_CRASHES = 3
 """The most generations in a row that are issued because tasks crash on a good one."""
@@ -139,8 +140,4 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
     return False
 
 
-# Former names, which are released.
-crashing_services = services_crashing_on_good_credential
-why_suspected = why_crashes_call_for_reissue
-crashes_in_a_row = consecutive_crash_reissues
-crashes_go_on = crashes_persist_after_reissue
+keep_former_names(__name__)

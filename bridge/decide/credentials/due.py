@@ -34,6 +34,7 @@ from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, StaticDocument
 from bridge.model.versions.source import InvalidatedBy, Source
+from bridge.released import keep_former_names
 
 MAX_ISSUE_TO_MIRROR_DELAY = 60.0
 """Upper bound for the time between issuing a credential and mirroring it, in seconds."""
@@ -66,8 +67,6 @@ class RotationSchedule:
         """
         return self.at is not None and self.at <= now
 
-    has_come = is_due  # released name
-
     def delayed_by_windows_until(self, windows: Sequence[Window], now: float) -> float | None:
         """Return until when ``rollout.windows`` delays the next generation; None if it does not.
 
@@ -78,8 +77,6 @@ class RotationSchedule:
         if opening is None or self.forced_at is None:
             return opening
         return min(opening, max(self.forced_at, now))
-
-    after_window = delayed_by_windows_until  # released name
 
 
 def rotation_schedule_of(
@@ -351,11 +348,4 @@ def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleR
     return None
 
 
-# Former names, which are released.
-Due = RotationSchedule
-due_of = rotation_schedule_of
-asks_again = is_retry_requested_in_vault
-asked_in_vault = pending_rotate_on_request
-rotation_request = unanswered_rotation_request
-Standby = IdleRoleRotation
-standby_of = idle_role_rotation_of
+keep_former_names(__name__)

@@ -20,7 +20,6 @@ from bridge.decide.credentials.deadlines import (
 from bridge.decide.credentials.stage import GenerationStage
 from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.decision import Decision, merge_decisions
-from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.cycle.findings import StatusFinding
@@ -31,6 +30,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 ALARM_TTL_SHARE = 1 / 3
 """The share of its TTL that a lease has left when a failing lookup or renewal raises the alarm.
@@ -286,4 +286,4 @@ def finding_for_expiry_alarm(
     return alarm.as_finding(rank, State.HELD)
 
 
-__getattr__ = retired_names(__name__)
+keep_former_names(__name__)

@@ -57,6 +57,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED
+from bridge.released import keep_former_names
 
 Generations = Mapping[str, Sequence[Generation]]
 """The generations of each secret, newest first, by secret name."""
@@ -373,9 +374,4 @@ def _unreadable_rotate_on_holds(context: Context) -> list[Hold]:
     return holds
 
 
-# Former names, which are released.
-Credentials = LeaseDecision
-generations_of = configured_source_generations
-with_leases = with_credentials_to_issue
-look_after_leases = plan_lease_actions
-spare = keep_rollout_targets
+keep_former_names(__name__)

@@ -49,6 +49,7 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
+from bridge.released import keep_former_names
 
 LOSS_COUNT_WINDOW = 3600.0
 """Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
@@ -323,8 +324,4 @@ def _labels_counting_past_failures(
     return labels
 
 
-# Former names, which are released.
-recently_vanished = recent_credential_loss_times
-is_new_revocation = is_credential_loss_unrecorded
-mint = action_to_issue_credential
-lasts = is_usable_and_not_expiring_soon
+keep_former_names(__name__)

@@ -40,6 +40,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 RENEWAL_OVERDUE_SHARE = 1 / 2
 """A renewal counts as failed once less than this share of the granted TTL is left.
@@ -193,9 +194,4 @@ def _is_renewal_overdue(life: Life, now: float) -> bool:
     return life.ends - now < life.granted * RENEWAL_OVERDUE_SHARE
 
 
-# Former names, which are released.
-renewals_in_outage = plan_renewals_in_swarm_outage
-retired_by = ids_retired_by
-versions_to_keep = versions_to_keep_alive
-next_lookup = next_lookup_at
-kept_credential = credential_status_in_outage
+keep_former_names(__name__)

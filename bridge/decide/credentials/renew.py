@@ -66,6 +66,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import DEAD
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 RENEW_AT_TTL_SHARE = 2 / 3
 """The share of the granted TTL that is left when a renewal is due; ``JITTER`` adds to it.
@@ -493,5 +494,4 @@ def _next_step_for_unconfirmed_or_foreign_lease(
     return NextStep("nothing, since this bridge does not own it", decision=Decision(holds=(hold,)))
 
 
-# Former names, which are released.
-tend = plan_renewals_and_revocations
+keep_former_names(__name__)

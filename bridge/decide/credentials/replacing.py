@@ -64,6 +64,7 @@ from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
+from bridge.released import keep_former_names
 
 MAX_FAILED_GENERATIONS = 3
 """The most generations that may fail in a row while services still have a valid credential."""
@@ -77,8 +78,6 @@ Each is the share that is left of the time from ``forced_rotation_time`` to the 
 CRASH_RETRY_DELAY = 1200.0
 """Seconds before the next try if a generation has not ended a crash loop; it doubles each time."""
 
-MOST_VANISHED = losses.MAX_LOSSES_WITHOUT_PAUSE
-"""The released name of ``losses.MAX_LOSSES_WITHOUT_PAUSE``."""
 
 _REASONS_FOR_SHARED_RETRY = {
     Reason.ROLL_FAILED: Reason.NEW_GENERATION,
@@ -805,7 +804,4 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
     return None
 
 
-# Former names, which are released.
-with_shared_retries = with_lost_credentials_replaced_together
-with_mint = with_new_credential_or_hold
-with_company = with_rotations_batched
+keep_former_names(__name__)

@@ -44,6 +44,7 @@ from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, UNREVOCABLE
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 GRACE_TOLERANCE = 2.0
 """Seconds by which a lease may outlast its grace before it counts as not shortened."""
@@ -628,12 +629,4 @@ def action_to_mark_credential_ended(version: SecretVersion, now: float, why: str
     )
 
 
-# Former names, which are released.
-may_end = ids_safe_to_retire
-absent_users = ignorable_lost_task_ids
-rules_of = lease_rules_of
-revokes = is_revoked_by_bridge
-retire = plan_retirement
-end_of = step_for_retiring_generation
-clear_up = clean_up_after_lease
-ended = action_to_mark_credential_ended
+keep_former_names(__name__)

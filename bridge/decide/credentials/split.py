@@ -14,6 +14,7 @@ from bridge.model.content.payload import fields_used
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import group_by_key
+from bridge.released import keep_former_names
 
 
 def holds_for_fields_split_across_secrets(desired: Desired) -> Iterator[Hold]:
@@ -67,5 +68,4 @@ def _quoted_list(fields: frozenset[str]) -> str:
     return ", ".join(f"`{name}`" for name in sorted(fields))
 
 
-# Former names, which are released.
-split_credentials = holds_for_fields_split_across_secrets
+keep_former_names(__name__)

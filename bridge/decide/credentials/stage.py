@@ -21,7 +21,6 @@ from enum import StrEnum
 from bridge.decide.context import Context
 from bridge.decide.credentials.remembered_expiry import remembered_expiry
 from bridge.decide.decision import EMPTY_DECISION, Decision
-from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import (
     CredentialStep,
     TendGeneration,
@@ -41,6 +40,7 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 CAPPED_TTL_SHARE = 0.9
 """Share of the usual TTL; a renewal that grants less has reached the lease's maximum TTL."""
@@ -118,8 +118,6 @@ class Generation:
             GenerationStage.FOREIGN,
             GenerationStage.ENDED,
         )
-
-    over = is_retired_or_lost  # released name
 
     @property
     def is_withheld(self) -> bool:
@@ -499,15 +497,4 @@ def lease_action(
     )
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-has_expired = did_missing_credential_expire
-why_vanished = why_credential_was_lost
-Stage = GenerationStage
-vanished = times_leases_were_first_missing
-forced_from = forced_rotation_time
-renew_lease = lease_renewal_action
-Need = NextStep
-tending = lease_action
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 
 
 def with_usable_generation(target: SecretTarget, generations: Sequence[Generation]) -> SecretTarget:
@@ -219,13 +220,4 @@ def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
     return [g for g in live if not is_rolled_back_by_operator(g.mirror)] or live
 
 
-# Former names, which are released.
-with_kv_leases = with_leases_from_kv_checked
-with_generations = with_usable_generation
-with_former_generations = with_former_role_generations
-failed = has_generation_failed
-update_may_be_the_cause = may_update_explain_failure
-failed_for = failed_service_ids
-failures_of = quarantines_caused_by_failures
-rolled_back = is_rolled_back_by_operator
-usable_of = usable_generations
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors, VaultView
 from bridge.model.versions.documents import Document, KvDocument, Life, RoleDocument, Unreadable
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 _A_DAY = 86400.0
 
@@ -126,7 +127,4 @@ def _more_informative_vault_read(
     return other if isinstance(other, KvDocument) and other.current > one.current else one
 
 
-# Former names, which are released.
-infer_vault = infer_vault_view
-without_vault = resolve_without_vault
-with_mirrored = with_mirrored_tree_secrets
+keep_former_names(__name__)

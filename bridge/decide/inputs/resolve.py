@@ -31,6 +31,7 @@ from bridge.model.swarm.file_fields import read_request_label
 from bridge.model.swarm.service import Service
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +185,4 @@ def _resolve_label_that_requests_secret(
     return Mapping(service.name, (file,), AskedBy.LABEL)
 
 
-# Former names, which are released.
-resolve = resolve_trees_and_labels
-Asked = ResolvedConfiguration
-resolved = ensure_resolved
+keep_former_names(__name__)

@@ -38,6 +38,7 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.names import MAX_NAME, is_valid_name
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +89,6 @@ class ExpandedTrees:
         """Return whether any tree lists a path that would get this secret name."""
         return any(claim.name == name for claim in self._listed.claims.get(name.lower(), ()))
 
-    has = has_path_for_name  # released name
-
     def why_missing(self, name: str) -> Hold | None:
         """Return the hold that explains why no tree gives a secret of this name; or None."""
         trees = [tree for tree in self._trees if tree.could_produce_name(name)]
@@ -99,8 +98,6 @@ class ExpandedTrees:
             message = "no version of it is mirrored yet"
             why = Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
         return why
-
-    why_not = why_missing  # released name
 
 
 def expand_trees(configured: Desired, world: World, requested: Collection[str]) -> ExpandedTrees:
@@ -438,6 +435,4 @@ def _hold_for_whole_tree(tree: Tree, reason: Reason, message: str, *, waits: boo
     return Hold(secret=tree.name, reason=reason, message=message, waits=waits)
 
 
-# Former names, which are released.
-Grown = ExpandedTrees
-grow = expand_trees
+keep_former_names(__name__)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.plan import Plan
+from bridge.released import keep_former_names
 
 ROLLOUT_POLL_INTERVAL = 1.0
 """Seconds between two reads of the swarm while work is in progress."""
@@ -126,6 +127,4 @@ def pause_after_cycle(
     return max(0.0, min(times) - now)
 
 
-# Former names, which are released.
-EventPace = EventRateLimiter
-pause_after_trouble = pause_after_error
+keep_former_names(__name__)

@@ -39,6 +39,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 _FIRST_RETRY_DELAYS = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action's second try; the pause doubles after each further failure."""
@@ -277,5 +278,4 @@ def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
     return watches
 
 
-# Former names, which are released.
-remember = next_memory
+keep_former_names(__name__)

@@ -49,6 +49,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
 from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy
+from bridge.released import keep_former_names
 
 _FORECAST_TTL = 10.0 * 365 * 86400
 """Lifetime of a simulated credential in seconds; so long that its expiry plays no part."""
@@ -558,8 +559,4 @@ def is_shown_as_change(action: Action) -> bool:
     return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)
 
 
-# Former names, which are released.
-foresee = forecast_changes
-carried_out = simulate_plan
-in_waves = assign_waves
-is_change = is_shown_as_change
+keep_former_names(__name__)

@@ -44,6 +44,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import Unusable
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 _NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
@@ -224,6 +225,4 @@ def _with_unreviewed_changes_held(
     )
 
 
-# Former names, which are released.
-as_reviewed = without_unreviewed_versions
-only_planned = only_reviewed_changes
+keep_former_names(__name__)

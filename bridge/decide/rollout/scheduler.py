@@ -27,6 +27,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
+from bridge.released import keep_former_names
 
 LOST_WRITE_WINDOW = 20.0
 """Seconds for which a write whose answer was lost may still take effect (observed: 10 to 16)."""
@@ -386,5 +387,4 @@ def _reason_to_return_to_version_it_had(
     return Reason.DRIFTED, "it was moved away from the newest version"
 
 
-# Former names, which are released.
-schedule = schedule_updates
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, TaskHistory
+from bridge.released import keep_former_names
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -110,8 +111,6 @@ class ServiceRollout:
         baking = bool(self.status.changes) and self.status.baked_at is not None
         return self.status.in_flight or self.updating or baking
 
-    moving = is_in_progress  # released name
-
     @property
     def baked(self) -> bool:
         """Whether the present tasks have converged and baked."""
@@ -160,8 +159,6 @@ class ServiceRollout:
         )
         return self.status.lacks_tasks and not excused
 
-    unhealthy = lacks_tasks_while_not_updating  # released name
-
     @property
     def is_scaling_up(self) -> bool:
         """Whether missing tasks may just be starting, because the service was scaled recently.
@@ -183,8 +180,6 @@ class ServiceRollout:
         during an open rollout, it may be a failing server, and is not treated as a job.
         """
         return self.service.update_would_rerun and (self.service.is_job or not self.status.changes)
-
-    reruns = is_treated_as_job  # released name
 
     @property
     def verdict_pending(self) -> bool:
@@ -209,8 +204,6 @@ class ServiceRollout:
             service.id, context.now, service.update_started
         )
         return first_seen + context.rollout.timeout
-
-    overdue_at = update_overdue_at  # released name
 
     @property
     def decision(self) -> Decision:
@@ -276,8 +269,6 @@ class ServiceRollout:
         self.holds.append(hold)
         self.add_finding(hold.as_finding(Rank.ROLLOUT_HELD))
 
-    hold = hold_rollout  # released name
-
     def hold_change(self, hold: Hold) -> None:
         """Add and report a hold that says why a pending change is not sent yet."""
         self.holds.append(hold)
@@ -320,8 +311,6 @@ class ServiceRollout:
         for hold in held.values():
             self.hold_change(hold)
 
-    defer = defer_changes  # released name
-
     def add_notice_if_expiry_overrides_hold(self, binding: Binding, despite: str) -> None:
         """Add a notice that an expiring credential is replaced despite a hold.
 
@@ -331,8 +320,6 @@ class ServiceRollout:
             return  # only an expiry is announced
         message = f"{binding.expiry_reason}, so it is rolled though {despite}"
         self.notices.append(binding.make_hold(Reason.FORCED_BY_EXPIRY, message))
-
-    add_forced_notice = add_notice_if_expiry_overrides_hold  # released name
 
     def forces(self, binding: Binding, despite: str) -> bool:
         """Return whether the change overrides a hold because the credential is expiring.
@@ -381,3 +368,6 @@ class _TopRankedFindings(Mapping[str, ServiceCondition]):
 
     def __len__(self) -> int:
         return len(self.findings)
+
+
+keep_former_names(__name__)

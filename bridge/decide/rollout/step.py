@@ -48,6 +48,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -209,6 +210,4 @@ def _holds_for_missing_services(context: Context) -> Iterator[Hold]:
             yield unparsed_service_hold(secret.name, name, swarm) or missing
 
 
-# Former names, which are released.
-Services = RolloutDecision
-move_services = plan_rollouts
+keep_former_names(__name__)

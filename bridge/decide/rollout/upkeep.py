@@ -49,6 +49,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONFIRMED
+from bridge.released import keep_former_names
 
 
 def plan_labels_and_pruning(
@@ -239,8 +240,4 @@ def drop_approval_if_obsolete(
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)
 
 
-# Former names, which are released.
-keep_up = plan_labels_and_pruning
-good_mark = mark_good_if_proved
-commands_over = drop_labels_of_completed_requests
-approvals_over = drop_approval_if_obsolete
+keep_former_names(__name__)

@@ -59,6 +59,7 @@ from bridge.model.swarm.spec import FileEdit, Swap, references_after_swap
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -97,8 +98,6 @@ class ServiceFiles:
         needed = {ref.target: self.becomes.get(ref.target, ref.file) for ref in kept}
         return needed | {file.target or "": file.file for file in self.adds}
 
-    needs = needed_files  # released name
-
     def swap_to(
         self, name: str, to_id: str, to_name: str, files: Mapping[str, StoredFile] | None = None
     ) -> Swap:
@@ -128,8 +127,6 @@ class ServiceFiles:
             files={} if is_plain else needed,
             drops=self.drops,
         )
-
-    swap = swap_to  # released name
 
 
 class _ReferenceChanges(NamedTuple):
@@ -570,7 +567,4 @@ def _hold_for_occupied_target(
     return _service_file_hold(service, swap.secret, message)
 
 
-# Former names, which are released.
-Files = ServiceFiles
-files_of = service_files_of
-obstacle = file_conflict_hold
+keep_former_names(__name__)

@@ -19,6 +19,7 @@ from bridge.decide.services.observed import ServiceObservation
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service, UpdateState
+from bridge.released import keep_former_names
 
 STALL_TOLERANCE = 5.0
 """Seconds without progress that are allowed on top of the engine's own monitor and delay."""
@@ -123,8 +124,4 @@ def _id_of_task_that_stopped_update(service: Service) -> str:
     return match.group(1) if match else ""
 
 
-# Former names, which are released.
-wake_of = wake_updater_action
-is_excused = is_paused_without_failure
-exited_regularly = did_normal_worker_exit_stop_update
-ended_with_its_node = did_lost_node_stop_update
+keep_former_names(__name__)

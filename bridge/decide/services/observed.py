@@ -26,6 +26,7 @@ from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -61,14 +62,10 @@ class ServiceObservation:
         """The reason and message to report until the service has baked."""
         return self.awaits or (Reason.BAKING, self.progress.text)
 
-    baking = bake_status  # released name
-
     @property
     def has_tasks_that_cannot_start(self) -> bool:
         """Whether tasks are missing, and the engine says why they do not start."""
         return self.progress.lacks_tasks and bool(self.progress.starts.tasks_with_start_error)
-
-    not_starting = has_tasks_that_cannot_start  # released name
 
 
 def observe_service(
@@ -255,8 +252,4 @@ def why_bridge_task_cannot_log_in(
     return ""
 
 
-# Former names, which are released.
-Observed = ServiceObservation
-observe = observe_service
-is_own = is_bridge_service
-refused_login = why_bridge_task_cannot_log_in
+keep_former_names(__name__)

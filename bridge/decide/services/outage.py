@@ -30,7 +30,7 @@ def should_retry_as_repair(version: SecretVersion, service: Service, context: Co
 def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
     if not version.is_quarantined_for(service.id):
         # `retry` has lifted its quarantine, and must not make the service wait for a window.
-        return bool(version.failed and version.pending_request_for(service.id))
+        return bool(version.failure_cleared_at and version.pending_request_for(service.id))
     tries = version.retry_record_for(service.id)
     if tries is None or not version.will_be_retried_on(service.id):
         return False

@@ -28,11 +28,11 @@ from bridge.model.swarm.task_history import (
     FAILURE_OUTCOMES,
     RECOVERY_PERIOD,
     ExitExpectation,
-    TaskHistory,
     TaskOutcome,
     outcome_of,
 )
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 _EXITED_WITH_0 = "no error, but it exited with code 0, as a task does when its health check fails"
 CLEAN_EXIT_MESSAGE = (
@@ -66,8 +66,6 @@ class TaskStarts:
         unstarted = (task for task in self.tasks if outcome_of(task) == TaskOutcome.NOT_STARTED)
         return [task for task in unstarted if task.seen > latest]
 
-    refused = failed_to_start  # released name
-
     @property
     def tasks_with_start_error(self) -> list[Task]:
         """The tasks that failed to start; if there are none, the tasks that fit on no node.
@@ -75,8 +73,6 @@ class TaskStarts:
         Swarm pauses or rolls back an update only for tasks that failed to start.
         """
         return self.failed_to_start or [task for task in self.tasks if task.unplaced]
-
-    hindered = tasks_with_start_error  # released name
 
     @property
     def starting(self) -> list[Task]:
@@ -88,15 +84,11 @@ class TaskStarts:
         """Whether a task was started, and exited by itself."""
         return any(outcome_of(task) in EXIT_OUTCOMES for task in self.tasks)
 
-    ended = has_any_exited  # released name
-
     @property
     def have_all_finished(self) -> bool:
         """Whether no task is live, the latest exited with 0, and Swarm will not restart it."""
         latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
         return latest is not None and latest.exited_with_0 and latest.should_stop
-
-    finished = have_all_finished  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -141,8 +133,6 @@ class RolloutProgress:
         """Whether the rollout waits only for old tasks to finish shutting down."""
         return bool(self.others) and not self.stale and len(self.good) >= self.desired
 
-    only_ending = waits_only_for_old_tasks_to_stop  # released name
-
     @property
     def text(self) -> str:
         """A message that says how many tasks have the wanted secrets."""
@@ -166,14 +156,10 @@ class RolloutProgress:
         """The latest task error, as a suffix for a message; empty without one."""
         return f"; a task reported: {self.error}" if self.error else ""
 
-    words = error_suffix  # released name
-
     @property
     def text_with_error(self) -> str:
         """The progress message, followed by the latest task error."""
         return self.text + self.error_suffix
-
-    story = text_with_error  # released name
 
 
 def candidate_version_ids(service: Service, swarm: SwarmView, instance: str) -> frozenset[str]:
@@ -273,24 +259,6 @@ def clean_exit_message(service: Service | None) -> str:
         if service and (service.configured_kind or service.looks_like_server)
         else CLEAN_EXIT_MESSAGE
     )
-
-
-def is_missing_task_starting(service: Service, tasks: Iterable[Task]) -> bool:
-    """Return whether Swarm is starting a task for a service, and that task is likely to run.
-
-    An example is the new task after a rollback. Only tasks with the secrets in the service's spec
-    count. The result is False if the last such task exited or failed by itself, since the new task
-    may do so too.
-    """
-    return TaskHistory.of(service, tasks).is_task_starting_without_failure()
-
-
-def is_replacing_lost_tasks(service: Service, tasks: Iterable[Task], since: float) -> bool:
-    """Return whether all missing tasks were lost with their nodes, and are being replaced.
-
-    A replacement that was created before ``since`` has taken too long, and does not count.
-    """
-    return TaskHistory.of(service, tasks).is_replacing_lost_tasks(since)
 
 
 VANISHING_TASKS_MESSAGE = (
@@ -546,13 +514,4 @@ def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) 
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
 
 
-# Former names, which are released.
-last_error = latest_task_error
-Starts = TaskStarts
-Progress = RolloutProgress
-on_trial = candidate_version_ids
-is_coming_back = is_missing_task_starting
-watched = advance_task_observations
-end_looked_for_at = next_check_for_stopped_tasks_at
-settled_at = stops_counting_as_in_flight_at
-time_left = seconds_until_timeout
+keep_former_names(__name__)

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
-from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 
 HandMadeIdsByName = Mapping[str, tuple[str, ...]]
 """Ids of hand-made Docker secrets, by one of the ``hand_made_base_names`` of their secret."""
@@ -166,10 +166,4 @@ def _use_of_retired_version_in_spec(
     return RetiredVersionUse(name=name, started=started, in_spec=True) if started > since else None
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-last_rollout = last_rollout_version_and_time
-RetiredUse = RetiredVersionUse
-retired_use = latest_use_of_retired_version
+keep_former_names(__name__)

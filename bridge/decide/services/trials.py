@@ -22,6 +22,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 
 _MAX_INTERRUPTIONS = 2
 """Once deploys have interrupted a proof this often, the alias may be switched without a proof."""
@@ -189,7 +190,7 @@ def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) 
     have caused its exit, and a version is blamed only after it was tried alone.
     """
     exited = swarm.history_of(service).tasks_that_exited_on_version(
-        version.id, parse_seconds(version.failed)
+        version.id, parse_seconds(version.failure_cleared_at)
     )
     return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]
 
@@ -199,8 +200,4 @@ def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: Sw
     return any(other and other.quarantined and not other.is_rollout_complete for other in others)
 
 
-# Former names, which are released.
-irregular_exits = tasks_with_unexpected_exits
-trials_of = times_on_aliased_versions
-trial_of = time_on_aliased_version
-tasks_ended_on = tasks_exited_on
+keep_former_names(__name__)

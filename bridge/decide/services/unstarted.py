@@ -20,7 +20,6 @@ from dataclasses import dataclass
 
 from bridge.decide.services.hung import STALL_TOLERANCE
 from bridge.decide.services.observed import ServiceObservation
-from bridge.former_paths import retired_names
 from bridge.model.advice.step import (
     Setting,
     Shell,
@@ -32,6 +31,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import UNAVAILABLE
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, ServiceMode, Task
+from bridge.released import keep_former_names
 
 MAX_FAILED_START_SECONDS = 5.0
 """The most seconds for which a task that cannot be started stays in the state ``starting``."""
@@ -102,8 +102,6 @@ class StartObstacle:
         Another version would not help then.
         """
         return self.reason == Reason.CANNOT_BE_SCHEDULED and not self.up
-
-    no_room = no_node_fits  # released name
 
 
 def start_obstacle_of(
@@ -229,10 +227,4 @@ def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -
     return latest.error
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-Hindrance = StartObstacle
-hindrance_of = start_obstacle_of
-swarmed_back = start_error_behind_rollback
+keep_former_names(__name__)

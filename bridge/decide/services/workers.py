@@ -45,6 +45,7 @@ from bridge.model.swarm.task_history import (
     TaskHistory,
 )
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 MIN_SHARE_OF_USUAL_RUN = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
@@ -92,8 +93,6 @@ class WorkerExits:
     def without_normal_exits(self, tasks: Iterable[Task]) -> list[Task]:
         """Return the tasks, except those that exited with 0 after a run of normal length."""
         return [task for task in tasks if task.id not in self.regular]
-
-    without_regular = without_normal_exits  # released name
 
 
 NO_WORKER_EXITS = WorkerExits()
@@ -471,7 +470,4 @@ def _shortest_run_seconds(runs: Sequence[RunWithExitCode0]) -> float:
     return float(max(1, round(shortest)))
 
 
-# Former names, which are released.
-Runs = WorkerExits
-runs_of = worker_exits_of
-usual_run = usual_run_seconds
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import group_by_key
+from bridge.released import keep_former_names
 
 _RANK_BY_WARNING = {
     Reason.OVERDUE: Rank.OVERDUE,
@@ -86,5 +87,4 @@ def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold
     }
 
 
-# Former names, which are released.
-notices_of = name_clash_notices
+keep_former_names(__name__)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TypeVar
 
-from bridge.former_paths import retired_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.text.engine_phrases import translate_engine_phrases
+from bridge.released import keep_former_names
 
 _Reported = TypeVar("_Reported", Condition, ServiceCondition, Hold, StatusFinding)
 
@@ -20,4 +20,4 @@ def with_plain_message(reported: _Reported) -> _Reported:
     return replace(reported, message=translate_engine_phrases(reported.message))
 
 
-__getattr__ = retired_names(__name__)
+keep_former_names(__name__)

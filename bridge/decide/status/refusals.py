@@ -14,7 +14,6 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.versions.refused_adoptions import is_adoption_refused_by_guard
-from bridge.former_paths import retired_names
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import Chain, TendGeneration, affected_names, backoff_key_of
 from bridge.model.cycle.conditions import Hold
@@ -23,6 +22,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 
 TRANSIENT_FAILURES_TO_STORE = 4
 """Consecutive failures after which even a transient error is stored: somebody may have to act."""
@@ -174,8 +174,4 @@ def refused_write_blocking_next_version(name: str, swarm: SwarmView) -> RefusedW
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-refusals = refused_writes_to_store
+keep_former_names(__name__)

@@ -35,7 +35,6 @@ from bridge.decide.versions.content_change import content_change_notices
 from bridge.decide.versions.flaw_warnings import damaged_first_value_warnings
 from bridge.decide.versions.overdue import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
-from bridge.former_paths import retired_names
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.findings import StatusFinding
@@ -43,6 +42,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import group_by_key
+from bridge.released import keep_former_names
 
 
 def assemble_plan(
@@ -275,8 +275,4 @@ def _max_age_deadlines(
     return {name: age for name, age in ages if age}
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-summarise = assemble_plan
+keep_former_names(__name__)

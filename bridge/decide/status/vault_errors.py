@@ -17,6 +17,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, advice_for_vault_error
 from bridge.model.versions.documents import Unreadable
+from bridge.released import keep_former_names
 
 MAX_PUBLISHED_ERRORS = 200
 """Most secrets that the leader's heartbeat lists one by one; about 30 kB."""
@@ -83,5 +84,4 @@ def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
             yield name
 
 
-# Former names, which are released.
-seen_in_vault = vault_errors_to_publish
+keep_former_names(__name__)

@@ -17,7 +17,6 @@ from fnmatch import fnmatchcase
 from bridge.decide.context import Context
 from bridge.decide.versions.stack_owned import stack_labels_to_drop
 from bridge.decide.versions.target import SecretTarget
-from bridge.former_paths import retired_names
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_hand_made_name
@@ -42,6 +41,7 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
+from bridge.released import keep_former_names
 
 
 def adoptable_by_patterns(
@@ -328,11 +328,4 @@ def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
     return frozenset(label for label in labels if label.startswith(PREFIX))
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-never_adopted = why_not_adoptable
-in_the_way = adoption_conflict
-adoption = plan_adoption
-released = bridge_label_names
+keep_former_names(__name__)

@@ -35,6 +35,7 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -405,9 +406,4 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
     return [aliases.due] == _versions_usable_for_aliases(target, swarm, urgent=False)[:1]
 
 
-# Former names, which are released.
-Aliases = AliasState
-aliases_of = alias_state_of
-why_lacking = why_value_unavailable
-services_naming = services_using_aliases
-needs_generation = needs_new_credential
+keep_former_names(__name__)

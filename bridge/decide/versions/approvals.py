@@ -10,6 +10,7 @@ from bridge.model.stored.requests import NEXT_GENERATION, Approval, RequestComma
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 
 
 def approval_of_waiting_version(
@@ -153,10 +154,4 @@ def _is_alias_or_service_on_other_version(
     return any(not service.update_would_rerun for service in users)
 
 
-# Former names, which are released.
-approval_for = approval_of_waiting_version
-for_next_generation = approval_of_next_generation
-with_earlier = merge_with_earlier_approval
-passes_windows = is_approved_outside_windows
-successor_passes_windows = may_issue_outside_windows
-is_spent = can_drop_approval
+keep_former_names(__name__)

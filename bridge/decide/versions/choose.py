@@ -33,6 +33,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import FILE
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -387,11 +388,4 @@ def _unparsed_object_hold(name: str, unread: UnparsedObject, service: str = "") 
     )
 
 
-# Former names, which are released.
-Versions = VersionDecision
-many_missing = hold_if_many_secrets_missing
-second_look_of = first_read_of_missing_secret
-with_second_look = with_hold_until_second_read
-not_understood = unparsed_object_holds
-with_unread = with_unparsed_secret_hold
-unread_service = unparsed_service_hold
+keep_former_names(__name__)

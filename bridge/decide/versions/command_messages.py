@@ -23,6 +23,7 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import HAND_MADE_VERSION
+from bridge.released import keep_former_names
 
 
 def command_warnings(
@@ -351,10 +352,4 @@ def _remaining_rollback_messages(
     )
 
 
-# Former names, which are released.
-cautions = command_warnings
-way_back = describe_rollback
-what_is_retried = describe_retry
-what_stays = describe_remaining_quarantine
-Resumption = ResumeEffect
-resumption = resume_effect
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 _QUARANTINES_LIFTED_BY = {
     RequestCommand.RETRY: FAILURE_CAUSES,
@@ -294,14 +295,4 @@ def versions_manually_replaced(
     )
 
 
-# Former names, which are released.
-destroyed_message = destroyed_version_message
-destroyed_hint = hint_to_force_rollback
-by_operator = service_ids_with_operator_quarantine
-lifted = quarantines_lifted_by
-joined = merge_with_pending
-cancelled = cancelled_commands
-former_of = default_rollback_target
-instead_of_former = advice_without_rollback_target
-chosen = requested_rollback_target
-left_by_hand = versions_manually_replaced
+keep_former_names(__name__)

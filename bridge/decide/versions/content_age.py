@@ -27,6 +27,7 @@ from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import CONTENT
 from bridge.model.versions.source import Identity, hand_made_identity
+from bridge.released import keep_former_names
 
 MAX_EARLIER_READS = 10
 """The limit on earlier versions read to date a new version. Vault keeps this many by default."""
@@ -288,6 +289,4 @@ def _content_dates_kept_when_mirrored_again(
     return dates[former.id]
 
 
-# Former names, which are released.
-content_dates = content_dates_by_version
-date_notes = content_date_label_writes
+keep_former_names(__name__)

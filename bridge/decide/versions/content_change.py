@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bridge.decide.versions.target import SecretTarget
-from bridge.former_paths import retired_names
 from bridge.model.configuration.desired import DesiredSecret, Format
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.released import keep_former_names
 
 
 def describe_content_change(target: SecretTarget) -> str:
@@ -75,10 +75,4 @@ def why_resync_is_impossible(secret: DesiredSecret) -> str:
     return f"{why}: `vault-bridge rotate {secret.name}` makes another one as it is configured now"
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-content_change = describe_content_change
-changed_contents = content_change_notices
-cannot_resync = why_resync_is_impossible
+keep_former_names(__name__)

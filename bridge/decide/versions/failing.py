@@ -12,6 +12,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UNFINISHED, Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 
 def is_crashing_after_rollout(
@@ -65,7 +66,4 @@ def is_crashing_after_rollout_or_deploy(
     return _is_crashing_since(0.0, service, version, swarm, now)
 
 
-# Former names, which are released.
-fails_after_all = is_crashing_after_rollout
-is_stuck = is_stalled_by_crashes
-keeps_failing = is_crashing_after_rollout_or_deploy
+keep_former_names(__name__)

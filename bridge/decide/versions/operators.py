@@ -58,6 +58,7 @@ from bridge.model.versions.labels import (
     ROLLBACK,
     UNUSED,
 )
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -623,7 +624,4 @@ def _complete_request_action(name: str, request: OperatorRequest) -> NoteState:
     )
 
 
-# Former names, which are released.
-Wishes = RequestDecision
-carry_out_wishes = plan_operator_requests
-let_go = plan_requests_for_unconfigured_secrets
+keep_former_names(__name__)

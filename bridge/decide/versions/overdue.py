@@ -26,6 +26,7 @@ from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import duration_text, parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,13 +153,4 @@ def _oldest_version_in_live_tasks(
     return min(live, default=None)
 
 
-def created_at(identity: Identity) -> float:
-    """Return when Vault created a version, seconds since the epoch."""
-    return parse_nanoseconds(identity.created) / 1e9
-
-
-# Former names, which are released.
-running_content_created = oldest_running_content_date
-Age = MaxAgeDeadline
-age_of = max_age_deadline_of
-oldest_running = oldest_running_version
+keep_former_names(__name__)

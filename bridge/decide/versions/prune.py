@@ -20,6 +20,7 @@ from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 
 def protected_rollback_target_ids(
@@ -330,8 +331,4 @@ def _join_sorted(names: Collection[str]) -> str:
     return ", ".join(sorted(names))
 
 
-# Former names, which are released.
-last_usable = protected_rollback_target_ids
-prune = plan_pruning
-stray_removals = orphaned_file_removals
-needed_by = why_still_needed
+keep_former_names(__name__)

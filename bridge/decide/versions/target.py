@@ -61,6 +61,7 @@ from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -124,8 +125,6 @@ class SecretTarget:
         """
         return (*self.mirrors, *self.others)
 
-    own = all_versions  # released name
-
     @property
     def newest_usable(self) -> SecretVersion | None:
         """The newest version from the configured source that is still usable; None if none is.
@@ -137,8 +136,6 @@ class SecretTarget:
             if not version.is_quarantined_for_all and version.id not in self.ended:
                 return version
         return None
-
-    usable = newest_usable  # released name
 
     @property
     def rolled_back(self) -> tuple[SecretVersion, ...]:
@@ -164,8 +161,6 @@ class SecretTarget:
             elif below_rollback:
                 return version
         return None
-
-    chosen = operator_rollback_target  # released name
 
     def deletion_of(self, version: SecretVersion) -> Deletion:
         """Return a version's state in Vault: deleted, destroyed or neither.
@@ -244,8 +239,6 @@ class SecretTarget:
                 fallback = version
         return fallback
 
-    for_service = version_for_service  # released name
-
     def _is_unproven_with_good_fallback(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether a version is unproven, and the service could get an older good one.
 
@@ -265,8 +258,6 @@ class SecretTarget:
                 return version
         return None
 
-    before_rollback = version_before_rollback  # released name
-
     def suspect_version_to_try(self, service_id: str) -> SecretVersion | None:
         """Return the newest version if it is a suspect that gets another try on a service; or None.
 
@@ -280,8 +271,6 @@ class SecretTarget:
         if newest.id in self.ended or not newest.will_be_retried_on(service_id):
             return None
         return newest
-
-    suspect_for = suspect_version_to_try  # released name
 
 
 def find_target(
@@ -745,8 +734,4 @@ def _make_hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bo
     return Hold(secret=secret.name, reason=reason, message=message, waits=waits)
 
 
-# Former names, which are released.
-Target = SecretTarget
-missing_service = missing_service_message
-name_holder = secret_occupying_name
-refusal = content_refusal_for
+keep_former_names(__name__)

@@ -13,12 +13,13 @@ from collections.abc import Collection, Iterator, Sequence
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.same_content import (
-    version_ids_with_same_value as version_ids_with_same_value,  # noqa: PLC0414 - released here
+    version_ids_with_same_value,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.task_history import RECOVERY_PERIOD as RECOVERY_PERIOD  # noqa: PLC0414 - released here
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 
 def version_ids_with_needed_value(
@@ -261,16 +262,4 @@ def has_service_run_version(service: Service, version: SecretVersion, swarm: Swa
     return version.finished_rollout_to(service.id) or service.desired_tasks > 0
 
 
-# Former names, which are released.
-same_value_ids = version_ids_with_same_value
-has_run_on = has_service_run_version
-same_content = version_ids_with_same_value
-RECOVERED = RECOVERY_PERIOD
-needed_values = version_ids_with_needed_value
-failed_lately = has_recent_failures
-recent_failures = recent_failures_on
-crashes_on = has_repeated_task_failures
-crash_loop_tasks = repeatedly_failing_tasks
-may_crash_on = may_be_in_crash_loop
-unexplained_tasks = tasks_that_may_hide_crashes_on
-untried_by = services_with_untried_files
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
 from bridge.model.versions.names import docker_base_name_of_file
 from bridge.model.versions.source import Prefix, Source
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,8 +184,6 @@ class FileFields:
         fixed = self.target is not None or self.uid is not None or self.gid is not None
         return not fixed and self.mode is None
 
-    says_nothing = is_empty  # released name
-
 
 class AskedBy(StrEnum):
     """Why a service gets a secret: it is listed, asks for it by label, or has it already."""
@@ -294,8 +293,6 @@ class DesiredSecret:
             if not configured.get(file, _may_be_a_credential(content.field or file))
         )
 
-    ageless_files = never_rotated_files  # released name
-
     @property
     def names(self) -> dict[str, str]:
         """Each file's Docker secret name without ``_vN``, by file name.
@@ -330,8 +327,6 @@ class DesiredSecret:
         """The names that this secret's hand-made Docker secrets may have, without any ``_vN``."""
         return (*self.names.values(), *self.former_names)
 
-    known_as = hand_made_base_names  # released name
-
     @property
     def first_file_base_name(self) -> str:
         """The Docker secret name of the secret's first file, without ``_vN``.
@@ -339,8 +334,6 @@ class DesiredSecret:
         That file's Docker secret carries the version's labels.
         """
         return next(iter(self.names.values()))
-
-    stem = first_file_base_name  # released name
 
     @property
     def leased(self) -> bool:
@@ -388,8 +381,6 @@ class Tree:
             return False
         return not any(fnmatchcase(path, pattern) for pattern in self.exclude)
 
-    has = includes  # released name
-
     def name_of(self, path: str) -> str:
         """Return the secret name for a relative path. It may not be a valid Docker name."""
         return self.name.replace(PATH_PLACEHOLDER, path.replace("/", "_"))
@@ -399,8 +390,6 @@ class Tree:
         before, _, after = self.name.partition(PATH_PLACEHOLDER)
         fits = name.startswith(before) and name.endswith(after)
         return fits and len(name) > len(before) + len(after)
-
-    may_name = could_produce_name  # released name
 
     def secret(self, name: str, source: Source) -> DesiredSecret:
         """Return the desired state of one secret in this tree."""
@@ -535,8 +524,6 @@ class Rollout:
             return self.max_in_flight
         return max(1, int(concerned * self.part_in_flight + 1e-9))
 
-    most_in_flight = max_services_in_flight  # released name
-
 
 @dataclass(frozen=True, slots=True)
 class Retain:
@@ -624,6 +611,4 @@ class Desired:
         return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-# Former names, which are released.
-is_granted = may_request_secret_by_label
-wave_of = wave_index_of
+keep_former_names(__name__)

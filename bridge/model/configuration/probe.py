@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
+from bridge.released import keep_former_names
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Probe:
@@ -36,8 +38,6 @@ class Probe:
         """Return the URL and command, with ``{service}`` replaced by the service's name."""
         command = tuple(part.replace(SERVICE_PLACEHOLDER, service) for part in self.command)
         return self.http.replace(SERVICE_PLACEHOLDER, service), command
-
-    of = for_service  # released name
 
 
 SERVICE_PLACEHOLDER = "{service}"
@@ -121,5 +121,4 @@ class Precheck:
         return f"{self.engine}://{self.host}:{self.port}/{self.database}"
 
 
-# Former names, which are released.
-Verified = VerificationResult
+keep_former_names(__name__)

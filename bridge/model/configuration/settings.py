@@ -9,12 +9,9 @@ from hashlib import sha256
 from ipaddress import ip_address
 
 # The login methods are part of this module's interface.
-from bridge.model.configuration.auth import Auth as Auth  # noqa: PLC0414
-from bridge.model.configuration.auth.approle import AppRole as AppRole  # noqa: PLC0414
-from bridge.model.configuration.auth.cert import CertLogin as CertLogin  # noqa: PLC0414
-from bridge.model.configuration.auth.jwt import JwtLogin as JwtLogin  # noqa: PLC0414
-from bridge.model.configuration.auth.token_file import TokenFile as TokenFile  # noqa: PLC0414
+from bridge.model.configuration.auth import Auth
 from bridge.model.configuration.notification import Receiver
+from bridge.released import keep_former_names
 
 DEFAULT_NAME_IN_VAULT = "swarm-bridge"
 """The policy and role name of the instance ``default``."""
@@ -298,5 +295,4 @@ class Settings:
     notify: tuple[Receiver, ...] = ()
 
 
-# Former names, which are released.
-name_in_vault = vault_policy_and_role_name
+keep_former_names(__name__)

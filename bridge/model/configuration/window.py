@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from bridge.released import keep_former_names
+
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _SHORT_DAYS = tuple(day[:3] for day in _DAYS)
 _MINUTES_PER_DAY = 24 * 60
@@ -206,5 +208,4 @@ def _parse_weekday(name: str) -> int:
     raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)}")
 
 
-# Former names, which are released.
-opening_of = next_window_opening
+keep_former_names(__name__)

@@ -14,6 +14,8 @@ from typing import Any
 from jinja2.sandbox import SandboxedEnvironment, SandboxedFormatter
 from jinja2.utils import Namespace
 
+from bridge.released import keep_former_names
+
 STEP_COST = 16
 """The cost of one step or one list item, in characters."""
 
@@ -254,6 +256,4 @@ METHOD_COSTS: dict[str, Cost] = {
 """The cost functions of string and number methods, by name."""
 
 
-# Former names, which are released.
-limited = checked_size
-per_item = per_item_cost
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
+from bridge.released import keep_former_names
 
 FIELDS_VARIABLE = "fields"
 """The template variable that holds all fields."""
@@ -92,6 +93,4 @@ def from_base64(data: bytes, alphabet: Decode) -> bytes | None:
     return decoded if len(encoded) == len(data) else None
 
 
-# Former names, which are released.
-text_of = string_field_value
-all_as_text = fields_as_strings
+keep_former_names(__name__)

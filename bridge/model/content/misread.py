@@ -13,8 +13,8 @@ from dataclasses import dataclass
 
 import jinja2
 
-from bridge.model.content.agent_templates import advice_for_vault_agent_template
 from bridge.model.content.fields import FIELDS_VARIABLE, field_expression
+from bridge.released import keep_former_names
 
 _EXPRESSION_TOKENS = frozenset({"name", "integer", "float", "operator"})
 _NAME_RUN = re.compile(r"[^\W\d]\w*(?:[./-]\w+)*")
@@ -91,8 +91,4 @@ def field_that_jinja_misreads(
     )
 
 
-# Former names, which are released.
-agent_advice = advice_for_vault_agent_template
-reaching = field_expression
-misread = misparsed_name_error
-unreached = field_that_jinja_misreads
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from bridge.model.content import costs
 from bridge.model.content.costs import STEP_COST, OverBudget, size_of
 from bridge.model.content.method_names import DICT_METHODS, prefer_fields_to_dict_methods
+from bridge.released import keep_former_names
 
 MAX_STEPS = 1_000_000
 
@@ -188,8 +189,6 @@ class Sandbox(ImmutableSandboxedEnvironment):
         tree.set_lineno(1).set_environment(self)
         return self.from_string(tree, functions)
 
-    metered = compile_metered  # released name
-
 
 def _wrap_in_filter(function: Callable[..., Any], node: nodes.Node, *args: int) -> nodes.Expr:
     return nodes.Filter(node, function.__name__, [nodes.Const(a) for a in args], [], None, None)
@@ -234,3 +233,6 @@ def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
         return template.render(variables)
     finally:
         _remaining_budget.reset(token)
+
+
+keep_former_names(__name__)

@@ -29,6 +29,7 @@ from bridge.model.content.misread import (
 from bridge.model.content.sandbox import Sandbox, render
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
+from bridge.released import keep_former_names
 
 MAX_LENGTH = 512_000
 MAX_TOKENS = 20_000
@@ -288,7 +289,4 @@ def _misread_field_name_message(template: str, fields: Mapping[str, Any]) -> str
     )
 
 
-# Former names, which are released.
-fields_in = fields_read_by_template
-mistake_in = template_error
-fill = render_template
+keep_former_names(__name__)

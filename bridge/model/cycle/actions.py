@@ -33,6 +33,7 @@ from bridge.model.versions.labels import (
     read_labels_with_prefix,
 )
 from bridge.model.versions.source import Identity, Source
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -284,8 +285,6 @@ class Annotate:
             drop=drop,
         )
 
-    on = for_version  # released name
-
     @property
     def summary(self) -> str:
         """One line that describes the action."""
@@ -298,8 +297,6 @@ class Annotate:
             return Event.GOOD
         return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
 
-    transition = log_event  # released name
-
     @property
     def service_id(self) -> str:
         """The id of the service that the labels concern; empty unless there is exactly one."""
@@ -310,8 +307,6 @@ class Annotate:
     def quarantine_count(self) -> int:
         """The number of quarantine labels that this action writes."""
         return len(quarantines_in(self.put))
-
-    quarantines = quarantine_count  # released name
 
     @property
     def rolled_back_at(self) -> str:
@@ -333,8 +328,6 @@ class Annotate:
         done = (r for r in records if r.done and parse_seconds(r.at) and not r.skipped)
         return [max(0.0, parse_seconds(r.done) - parse_seconds(r.at)) for r in done]
 
-    durations = completed_rollout_seconds  # released name
-
     @property
     def content_dates(self) -> ContentDates | None:
         """The content dates that this write sets, if any."""
@@ -346,8 +339,6 @@ class Annotate:
         origin = origin_of(self.put)
         return origin.identity if origin else None
 
-    adopts = adopted_identity  # released name
-
     @property
     def revocation_request(self) -> OperatorRequest | None:
         """The operator's request for immediate revocation that this write records, if any."""
@@ -356,8 +347,6 @@ class Annotate:
             if REVOCATION_REQUESTED in self.put
             else None
         )
-
-    end_asked = revocation_request  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -511,8 +500,6 @@ class NoteState:
         """The event to log for this change of labels; ``NOTED`` if it is only bookkeeping."""
         return _EVENT_BY_REASON.get(self.reason, Event.NOTED)
 
-    transition = log_event  # released name
-
 
 Action = (
     CreateSecret
@@ -586,9 +573,4 @@ def affected_names(action: Action) -> tuple[tuple[str, ...], str]:
             return (action.secret,), ""
 
 
-# Former names, which are released.
-action_key = backoff_key_of
-Tend = CredentialStep
-creates_secret = is_backoff_key_of_create_secret
-rolled_service = service_id_in_backoff_key
-concerns = affected_names
+keep_former_names(__name__)

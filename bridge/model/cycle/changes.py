@@ -10,6 +10,7 @@ from enum import StrEnum
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Reason
+from bridge.released import keep_former_names
 
 
 class ChangeKind(StrEnum):
@@ -133,5 +134,4 @@ class Forecast:
         }
 
 
-# Former names, which are released.
-Move = PlannedMove
+keep_former_names(__name__)

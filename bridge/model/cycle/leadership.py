@@ -25,6 +25,7 @@ from bridge.model.vault.view import (
     unusable_version_number,
 )
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 
 HOLDER_LABEL = f"{PREFIX}holder"
 
@@ -151,8 +152,6 @@ class LeaderLeaseHolder:
         """
         return self.age(now) <= LEADER_LEASE_TTL
 
-    holds = is_unexpired  # released name
-
     def leads(self, now: float) -> bool:
         """Return whether this bridge's claim to lead is unexpired, and no exit of it is known."""
         return self.is_unexpired(now) and not self.ended
@@ -160,8 +159,6 @@ class LeaderLeaseHolder:
     def has_configuration(self, desired: Desired) -> bool:
         """Return whether the leader runs with exactly this configuration."""
         return self.configuration == desired.digest
-
-    goes_by = has_configuration  # released name
 
 
 def _read_why_credentials_are_unchecked(raw: object) -> dict[str, WhyCredentialIsUnchecked]:
@@ -221,9 +218,4 @@ def leader_lease_config_name(instance: str) -> str:
     return f"{PREFIX}{instance}.leader"
 
 
-# Former names, which are released.
-lease_config_name = leader_lease_config_name
-task_has_ended = task_has_finished
-Holder = LeaderLeaseHolder
-write_seen = write_vault_errors
-read_seen = read_vault_errors
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -71,8 +72,6 @@ class TaskWatch:
         since it may only have left a drained node. In a global service, a node counts as a slot.
         """
         return any(count > 1 for count in self.vanished.values())
-
-    keeps_vanishing = has_unlisted_crash_loop  # released name
 
     def shifted(self, seconds: float) -> TaskWatch:
         """Return a copy with ``seconds`` added to all times, after the clock has jumped."""
@@ -229,8 +228,6 @@ class Memory:
         """
         return self.dates.get((owner, date), min(date, now))
 
-    since = event_time  # released name
-
     def event_times(
         self, events: Iterable[tuple[str, float]], now: float
     ) -> dict[tuple[str, float], float]:
@@ -242,8 +239,6 @@ class Memory:
             times[event] = self.dates.get(event, min(date, now))
         return times
 
-    all_since = event_times  # released name
-
     def first_observed_at(self, owner: str, now: float, date: float = 0.0) -> float:
         """Return when this process first saw a Docker secret, task or service update.
 
@@ -251,8 +246,6 @@ class Memory:
         if the process has not seen it before.
         """
         return self.met.get((owner, date), now)
-
-    met_at = first_observed_at  # released name
 
     def shifted(self, by: float) -> Memory:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
@@ -278,8 +271,6 @@ class Memory:
             values=self.values,
             lives={key: life.shifted(by) for key, life in self.lives.items()},
         )
-
-    moved = shifted  # released name
 
 
 _Key = TypeVar("_Key")
@@ -330,7 +321,4 @@ class Outcome:
     lease_left: bool = field(default=False, kw_only=True)
 
 
-# Former names, which are released.
-Watch = TaskWatch
-Trial = TimeOnAliasedVersion
-SecondLook = PendingConfirmation
+keep_former_names(__name__)

@@ -33,6 +33,7 @@ from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, UNUSED
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -228,9 +229,4 @@ class CycleReport:
         return self.plan is not None and not self.leader
 
 
-# Former names, which are released.
-needs_full_read = needs_read_of_whole_swarm
-paths_to_confirm = vault_paths_to_read_again
-renews = only_renews
-keeps_alive = only_keeps_credentials_valid
-is_written = has_writes_besides_renewals
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from functools import cached_property
 from typing import Any
 
 from bridge.model.cycle.changes import Change, ChangeKind
+from bridge.released import keep_former_names
 
 FILE_FORMAT_VERSION = 1
 """The version of the file format. A file with another version is refused."""
@@ -182,5 +183,4 @@ def _differences_from_planned_change(
         yield f"the service {planned.name} was updated since ({indices})"
 
 
-# Former names, which are released.
-Planned = PlannedChange
+keep_former_names(__name__)

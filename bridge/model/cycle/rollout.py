@@ -11,6 +11,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 
 ROLLED_BACK = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
@@ -87,8 +88,6 @@ class SecretChange:
         """Return whether only secrets have changed in the TaskTemplate since the rollout began."""
         return service.matches_template_hash(self.record.frame)
 
-    is_intact = matches_task_template  # released name
-
     def has_service_update_started(self, service: Service) -> bool:
         """Return whether Swarm has started an update of the service since the rollout was recorded.
 
@@ -96,8 +95,6 @@ class SecretChange:
         start times are compared for inequality, since the engine's clock may be set back.
         """
         return service.update_started != self.record.started
-
-    was_sent = has_service_update_started  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -132,3 +129,6 @@ class RolloutStatus:
         return all(change.record.back for change in self.changes)
 
     down_after: tuple[str, ...] = ()
+
+
+keep_former_names(__name__)

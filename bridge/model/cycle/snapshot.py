@@ -28,6 +28,7 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -212,6 +213,4 @@ def _read_flat_dataclass(raw: list[Any]) -> object:
     return value_type(**arguments)
 
 
-# Former names, which are released.
-write_view = write_vault_view
-read_view = read_vault_view
+keep_former_names(__name__)

@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from bridge.released import keep_former_names
+
 
 class Event(StrEnum):
     """The ``event`` field of a log line."""
@@ -493,5 +495,4 @@ COMMON_FIELDS = ("timestamp", "level", "event", "instance", "bridge")
 """The fields that every log line has."""
 
 
-# Former names, which are released.
-About = EventDefinition
+keep_former_names(__name__)

@@ -8,6 +8,7 @@ from typing import Any
 
 from bridge.errors import Exit
 from bridge.model.vault.policy_rule import Rule
+from bridge.released import keep_former_names
 
 
 class Level(StrEnum):
@@ -93,5 +94,4 @@ def lacks_rights(finding: Finding) -> bool:
     return bool(finding.missing) and finding.level in {Level.WARNING, Level.ERROR}
 
 
-# Former names, which are released.
-to_grant = missing_rules_suffix
+keep_former_names(__name__)

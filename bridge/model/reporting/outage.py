@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bridge.released import keep_former_names
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CredentialDuringOutage:
@@ -55,8 +57,6 @@ class Outage:
         """
         return any(credential.renewed for credential in self.credentials)
 
-    renews = renews_leases  # released name
-
     @property
     def deadlines(self) -> dict[str, float]:
         """By secret name: when a credential in use first stops working if the outage lasts."""
@@ -73,5 +73,4 @@ class Outage:
         return min(self.deadlines.values(), default=None)
 
 
-# Former names, which are released.
-KeptCredential = CredentialDuringOutage
+keep_former_names(__name__)

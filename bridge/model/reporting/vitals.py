@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from bridge.model.reporting.outage import Outage
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Unreadable
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,8 +131,4 @@ def vault_outage(view: VaultView) -> Unreadable | None:
     return outage
 
 
-# Former names, which are released.
-Vitals = HeartbeatRecord
-judge = health_status
-is_first_look = is_first_read_pending
-words_of_vault = vault_problem_message
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,5 +50,4 @@ class ContentOrigin:
             return None
 
 
-# Former names, which are released.
-Since = ContentOrigin
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.labels import FILE, FILES_OF, INSTANCE, LAYOUT, PARTS, PREFIX, SOURCE
 from bridge.model.versions.names import docker_base_name_of_file
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
@@ -126,10 +127,4 @@ def read_extra_files(labels: Mapping[str, str]) -> dict[str, StoredFile]:
         return {}
 
 
-# Former names, which are released.
-part_names = docker_names_of_extra_files
-part_labels = labels_for_extra_file
-is_part = is_extra_file_of_version
-read_parts = read_extra_files
-shared = intern_secret
-first_labels = first_file_labels
+keep_former_names(__name__)

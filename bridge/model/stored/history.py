@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none
+from bridge.released import keep_former_names
 
 _QUARANTINE_TEXTS = {
     QuarantineCause.FAILURE: "set aside: it failed",
@@ -155,15 +156,11 @@ class VersionHistory:
                 service_id, f"is blocked ({block.reason}{tries})", block.at, block.why
             )
 
-    setbacks = quarantines_and_blocks  # released name
-
     @property
     def operator_rollback(self) -> QuarantineOrBlock | None:
         """The quarantine with which an operator set the version aside for all services, if any."""
         for_all = (mark for mark in self.quarantines_and_blocks() if not mark.service_id)
         return next(for_all) if self.version.rolled_back else None
-
-    withdrawal = operator_rollback  # released name
 
     @property
     def reached_a_service(self) -> bool:
@@ -176,8 +173,6 @@ class VersionHistory:
         times = (parse_seconds(record.at) for record in self.version.records.values())
         return min(filter(None, times), default=None)
 
-    started = started_at  # released name
-
     @property
     def quarantined_at(self) -> float | None:
         """When the version was last quarantined."""
@@ -189,22 +184,16 @@ class VersionHistory:
             or None
         )
 
-    quarantined = quarantined_at  # released name
-
     @property
     def out_of_use_at(self) -> float | None:
         """When the credential was confirmed invalid or, for a KV value, when it became unused."""
         leased = self.version.leased
         return parse_seconds_or_none(leased.ended if leased else self.version.unused)
 
-    ended = out_of_use_at  # released name
-
     @property
     def changed_at(self) -> float:
         """When the version was last mirrored, marked good or quarantined."""
         return max(self.version.created, parse_seconds(self.version.good), self.quarantined_at or 0)
-
-    changed = changed_at  # released name
 
     def describe_rollout(
         self, service_id: str, versions: Iterable[SecretVersion]
@@ -226,8 +215,6 @@ class VersionHistory:
             failed = quarantine.by != QuarantineCause.OPERATOR
             text = f"{name} -> {other}" if failed else f"{other} -> {name}"
         return RolloutDescription(text, parse_seconds(record.at), record.started, failed)
-
-    move = describe_rollout  # released name
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> TimeSpan:
         """Return the period in which this version's value was valid or in use.
@@ -253,8 +240,4 @@ class VersionHistory:
         return TimeSpan(since, until)
 
 
-# Former names, which are released.
-Span = TimeSpan
-Attempt = RolloutAttempt
-Setback = QuarantineOrBlock
-Move = RolloutDescription
+keep_former_names(__name__)

@@ -46,6 +46,7 @@ from bridge.model.versions.labels import (
     USER,
     VANISHED,
 )
+from bridge.released import keep_former_names
 
 REVOCATION_FAILED = f"{PREFIX}revocation_failed"
 
@@ -127,8 +128,6 @@ class Leased:
     def is_retiring_or_invalid(self) -> bool:
         """Whether the credential no longer works, is being retired, has expired or was revoked."""
         return bool(self.dead or self.retiring or self.ended)
-
-    over = is_retiring_or_invalid  # released name
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> Leased | None:
@@ -267,8 +266,6 @@ class GenerationView:
         """
         return isinstance(self.lease, Life) and isinstance(self.custody, Life)
 
-    is_plain = lease_and_token_alive  # released name
-
     def shifted(self, by: float) -> GenerationView:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         lease, custody = (
@@ -276,8 +273,6 @@ class GenerationView:
             for lookup_result in (self.lease, self.custody)
         )
         return GenerationView(self.as_of + by, lease, custody)
-
-    moved = shifted  # released name
 
     def is_outdated(self, now: float) -> bool:
         """Return whether the lease needs a new lookup, because its known expiry has passed.
@@ -289,6 +284,4 @@ class GenerationView:
         return self.lease.ends <= now and now >= self.as_of + 1.0
 
 
-# Former names, which are released.
-custody_meta = custody_token_metadata
-held_by = split_content_and_lease
+keep_former_names(__name__)

@@ -23,6 +23,7 @@ from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import BLOCKED, QUARANTINE
+from bridge.released import keep_former_names
 
 VERSION_ID_KEY = "Of"
 """The key in a recorded reference that holds the version id, if it differs from ``SecretID``."""
@@ -98,14 +99,10 @@ class RollRecord:
         """
         return bool(self.done) and not self.untried
 
-    is_closed = is_done_and_cannot_reopen  # released name
-
     @property
     def baseline_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback would need."""
         return version_ids_in_references(self.before)
-
-    before_ids = baseline_ids  # released name
 
     def write(self) -> str:
         """Serialise the rollout record for a version's label ``roll.<service id>``."""
@@ -360,9 +357,4 @@ def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str
     return masked
 
 
-# Former names, which are released.
-versions_in = version_ids_in_references
-masked_marks = labels_with_engine_errors_masked
-By = QuarantineCause
-aside_label = quarantine_label_name
-Blocked = BlockedRollout
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Identity
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +108,4 @@ class RefusedWrite:
             return None
 
 
-# Former names, which are released.
-Verdict = ContentVerdict
-Refusal = RefusedWrite
+keep_former_names(__name__)

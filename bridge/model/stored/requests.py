@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
-from bridge.former_paths import retired_names
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import (
     OPERATOR_REQUEST,
@@ -22,6 +21,7 @@ from bridge.model.versions.labels import (
     read_labels_with_prefix,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity
+from bridge.released import keep_former_names
 
 PAUSE = f"{PREFIX}pause"
 REQUEST_PREFIX = f"{PREFIX}wish."
@@ -103,8 +103,6 @@ class OperatorRequest:
         """This request alone, without the secret's other requests that wait in ``then``."""
         return replace(self, then=())
 
-    alone = without_queue  # released name
-
     @property
     def next(self) -> OperatorRequest | None:
         """The secret's next queued request, which is carried out after this request."""
@@ -121,8 +119,6 @@ class OperatorRequest:
     def stored_text(self) -> str:
         """The label's value as stored, which may include fields from a newer release."""
         return self.read_from or self.write()
-
-    written = stored_text  # released name
 
     def sets_aside_unmirrored_version(self, write: Identity) -> bool:
         """Return whether this rollback also sets aside a Vault version that is not mirrored yet.
@@ -438,8 +434,6 @@ class AdoptionMatch:
         """Return whether the hand-made Docker secret has the bytes of this Vault version."""
         return (self.version, self.created) == (identity.version, identity.created)
 
-    is_of = equals_version  # released name
-
     def write(self) -> list[str | int]:
         """Return the JSON form."""
         if self.alike:
@@ -458,15 +452,4 @@ class AdoptionMatch:
         return cls(str(secret_id), int(version), str(created), *map(str, same))
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-Do = RequestCommand
-FieldsWish = FileFieldsRequest
-asked_for = requested_by_label
-read_wishes = read_operator_requests
-read_fields = read_file_fields_requests
-Until = WaitUntil
-Request = RotationRequest
-Adopted = AdoptionMatch
+keep_former_names(__name__)

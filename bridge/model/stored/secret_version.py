@@ -69,6 +69,7 @@ from bridge.model.versions.labels import (
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, display_name_of_version
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
@@ -114,8 +115,7 @@ class SecretVersion:
         rollback: The operator's rollback to this version, if that also sets aside Vault versions
             that were not mirrored yet.
         end_asked: The operator's request to revoke its credential at once, if any.
-        failed: When an operator cleared or replaced a failure's quarantine, RFC 3339; otherwise
-            empty.
+        failed: The field keeps its released name; read ``failure_cleared_at`` instead.
         file: The entry of the secret's ``files`` that this Docker secret holds; empty without
             ``files``.
         parts: The Docker secrets of its other files, by file.
@@ -271,8 +271,6 @@ class SecretVersion:
         which = leased.serial or self.identity.created
         return ((source.namespace, source.mount, leased.role, which),)
 
-    ties = credential_keys  # released name
-
     @property
     def quarantined(self) -> bool:
         """Whether the version is quarantined for any service."""
@@ -282,8 +280,6 @@ class SecretVersion:
     def is_quarantined_for_all(self) -> bool:
         """Whether the version is quarantined for all services."""
         return "" in self.asides
-
-    withdrawn = is_quarantined_for_all  # released name
 
     @property
     def quarantined_for(self) -> frozenset[str]:
@@ -303,8 +299,6 @@ class SecretVersion:
         """
         return self.unused or self.retired
 
-    declared_unused = declared_unused_at  # released name
-
     @property
     def has_any_rollout(self) -> bool:
         """Whether the version has an open or finished rollout to any service.
@@ -312,8 +306,6 @@ class SecretVersion:
         A service does not count if it was not updated because it already had the same content.
         """
         return any(not record.skipped for record in self.records.values())
-
-    begun = has_any_rollout  # released name
 
     @property
     def baked_anywhere(self) -> bool:
@@ -337,8 +329,6 @@ class SecretVersion:
     def failed_service_ids(self) -> list[str]:
         """Ids of the services whose failure is blamed on this version alone; "" means all."""
         return list(self.quarantines(QuarantineCause.FAILURE))
-
-    failed_services = failed_service_ids  # released name
 
     @property
     def outlived(self) -> bool:
@@ -406,13 +396,18 @@ class SecretVersion:
         return "" if is_withheld else self.good
 
     @property
+    def failure_cleared_at(self) -> str:
+        """When an operator cleared or replaced a failure's quarantine, RFC 3339; else empty."""
+        return self.failed
+
+    @property
     def has_failed(self) -> bool:
         """Whether a service failed on the version, and it has not become good since.
 
         This stays true during a ``retry``, and if a newer version arrives before the retry has a
         result.
         """
-        if self.failed and not self.good:
+        if self.failure_cleared_at and not self.good:
             return True
         return bool(self.quarantines(*FAILURE_CAUSES))
 
@@ -432,13 +427,9 @@ class SecretVersion:
         """When a bridge created or adopted the Docker secret, seconds since the epoch."""
         return max(self.created, parse_seconds(self.adopted)) if self.adopted else self.created
 
-    ours_since = managed_since  # released name
-
     def was_created_in_vault_before(self, other: SecretVersion) -> bool:
         """Return whether Vault created this version before ``other``, by time and not by number."""
         return parse_nanoseconds(self.identity.created) < parse_nanoseconds(other.identity.created)
-
-    made_before = was_created_in_vault_before  # released name
 
     def as_replaced_version(self, new: Identity) -> ReplacedVersion:
         """Return this version as an entry for the label ``replaces`` of the later version ``new``.
@@ -507,8 +498,6 @@ class SecretVersion:
             return False
         return not quarantine.tried or self.is_rolling_to(service_id)
 
-    has_a_try_left = will_be_retried_on  # released name
-
     def is_rolling_to(self, service_id: str) -> bool:
         """Return whether the version's rollout to a service is open."""
         return self.open_rollout_record(service_id) is not None
@@ -525,14 +514,10 @@ class SecretVersion:
         """Return whether the rollout to a service has finished, even if no task ran the version."""
         return self.rollout_finished_at(service_id) is not None
 
-    rolled = finished_rollout_to  # released name
-
     def rollout_finished_at(self, service_id: str) -> float | None:
         """Return when the rollout to a service finished; None if it has not."""
         record = self.records.get(service_id)
         return parse_seconds(record.done) if record and record.done else None
-
-    rolled_at = rollout_finished_at  # released name
 
     def baseline_ids(self, service_id: str) -> frozenset[str] | None:
         """Return the ids of the Docker secrets that a service had before its rollout.
@@ -552,8 +537,6 @@ class SecretVersion:
         record = self.records.get(service_id)
         return parse_seconds(record.at) if record and not record.skipped else None
 
-    sent_at = service_updated_at  # released name
-
     def record_if_no_task_ran_and_not_good(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
 
@@ -562,16 +545,12 @@ class SecretVersion:
         """
         return None if self.good else self.record_of_rollout_without_tasks(service_id)
 
-    untried = record_if_no_task_ran_and_not_good  # released name
-
     def is_unproved_for_lack_of_tasks(self, service_id: str) -> bool:
         """Return whether a service got the version without running a task, and it is not good yet.
 
         That happens to a job, and to a service that is scaled to 0.
         """
         return self.record_if_no_task_ran_and_not_good(service_id) is not None
-
-    is_untried_by = is_unproved_for_lack_of_tasks  # released name
 
     def record_of_rollout_without_tasks(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
@@ -581,8 +560,6 @@ class SecretVersion:
         """
         record = self.records.get(service_id)
         return record if record and record.done and record.untried else None
-
-    never_run_by = record_of_rollout_without_tasks  # released name
 
     def is_untested_by_rollout_to(self, service_id: str) -> bool:
         """Return whether a service got the version without any rollout watching its tasks.
@@ -614,8 +591,6 @@ class SecretVersion:
         """
         return self.has_baked(service_id) or not self.has_failed
 
-    is_sound_for = is_baked_or_never_failed  # released name
-
     def has_baked(self, service_id: str) -> bool:
         """Return whether a service's tasks have baked on this version.
 
@@ -633,8 +608,6 @@ class SecretVersion:
             return None
         return self.asides.get("") or self.asides.get(service_id)
 
-    aside_for = quarantine_for  # released name
-
     def blocked_rollout_to(self, service_id: str) -> BlockedRollout | None:
         """Return the record that a service's tasks could not start in this version's rollout.
 
@@ -642,8 +615,6 @@ class SecretVersion:
         """
         block = self.blocks.get(service_id)
         return block if block and not block.again else None
-
-    block_for = blocked_rollout_to  # released name
 
     def is_blocked_for(self, service_id: str) -> bool:
         """Return whether a service's rollout could not start its tasks, and awaits a retry."""
@@ -679,15 +650,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return record if record and not record.done else None
 
-    open_record = open_rollout_record  # released name
-
     def record_of_unproved_rollout(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if no task has proven the version yet."""
         return self.open_rollout_record(service_id) or self.record_if_no_task_ran_and_not_good(
             service_id
         )
-
-    unproven_record = record_of_unproved_rollout  # released name
 
     def pending_request_for(self, service_id: str) -> OperatorRequest | None:
         """Return the operator's request that moves a service to or from this version, if pending.
@@ -698,8 +665,6 @@ class SecretVersion:
         record, request = self.records.get(service_id), self.asked
         followed = record and request and parse_seconds(record.done) > parse_seconds(request.at)
         return None if followed else request
-
-    asked_of = pending_request_for  # released name
 
     def was_issued_after(self, request: OperatorRequest) -> bool:
         """Return whether this generation's credential was made after a ``rotate`` request."""
@@ -738,8 +703,6 @@ class SecretVersion:
         blocks = {s: block for s, block in self.blocks.items() if s in services}
         return replace(self, records=records, asides=quarantines, blocks=blocks)
 
-    without_gone = without_removed_services  # released name
-
     def without_removed_files(self, secret_ids: Collection[str]) -> SecretVersion:
         """Return the version without the extra files whose Docker secret is not in ``secret_ids``.
 
@@ -752,8 +715,6 @@ class SecretVersion:
         return replace(
             self, parts=parts, shape=":".join(("files", "", *sorted((self.file, *parts))))
         )
-
-    with_parts_in = without_removed_files  # released name
 
     @classmethod
     def read(cls, secret: DockerSecret) -> SecretVersion | None:
@@ -863,3 +824,6 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )
+
+
+keep_former_names(__name__)

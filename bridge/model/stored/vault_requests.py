@@ -13,6 +13,7 @@ from enum import StrEnum
 from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
 
@@ -95,8 +96,6 @@ class RequestLog:
             problem="",
         )
 
-    answered = with_answer  # released name
-
     def write(self) -> str:
         """Serialise the log of answered requests for a label of the state config."""
         raw = asdict(self)
@@ -143,5 +142,4 @@ def _read_answer(raw: dict[str, object]) -> RequestAnswer:
     return RequestAnswer(version=int(str(raw["version"])), **{key: str(raw[key]) for key in keys})
 
 
-# Former names, which are released.
-Answer = RequestAnswer
+keep_former_names(__name__)

@@ -37,6 +37,7 @@ from bridge.model.swarm.spec import (
 )
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_version_name
+from bridge.released import keep_former_names
 
 
 def secret_name_in_labels(labels: Mapping[str, str], instance: str) -> str | None:
@@ -82,14 +83,10 @@ class AllowedReferenceChanges:
             or self._refers_to_removed_version(ref)
         ]
 
-    movable = property(lambda self: self.replaceable_references)  # released name
-
     @cached_property
     def restorable_references(self) -> list[Reference]:
         """The references that a rollback may restore."""
         return [Reference.read(raw) for record in self.records for raw in record.before]
-
-    recorded = property(lambda self: self.restorable_references)  # released name
 
     def may_add_reference(self, reference: Reference) -> bool:
         """Return whether the bridge may add this secret reference to the service."""
@@ -100,8 +97,6 @@ class AllowedReferenceChanges:
             and _file_fields_of(reference) in self._allowed_file_fields
         )
 
-    may_get = may_add_reference  # released name
-
     def may_remove_reference(self, reference: Reference, added: Collection[Reference]) -> bool:
         """Return whether an update may remove this reference while it adds those in ``added``."""
         if reference not in self.replaceable_references:
@@ -109,8 +104,6 @@ class AllowedReferenceChanges:
         if self.files or any(not record.done for record in self.records):
             return True
         return any(_file_fields_of(other) == _file_fields_of(reference) for other in added)
-
-    may_lose = may_remove_reference  # released name
 
     @cached_property
     def _allowed_file_fields(self) -> list[RawReference]:
@@ -206,6 +199,4 @@ def _file_fields_of(reference: Reference) -> RawReference:
     return file
 
 
-# Former names, which are released.
-secret_of = secret_name_in_labels
-Allowance = AllowedReferenceChanges
+keep_former_names(__name__)

@@ -30,6 +30,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
+from bridge.released import keep_former_names
 
 _LABELS_THAT_NEED_MAPPING = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
@@ -254,5 +255,4 @@ def _may_service_count_as_having_version(version: SecretVersion, service_id: str
     return not (rolled_out or version.quarantine_for(service_id))
 
 
-# Former names, which are released.
-by_version = with_version_ids
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from urllib.parse import quote, quote_plus
 
 from bridge.model.versions.labels import PREFIX
+from bridge.released import keep_former_names
 
 VERSION_PREFIX = r"/v1\.[0-9]+"
 """The prefix of every path, optional only for ``/version``."""
@@ -57,8 +58,6 @@ class PermittedEngineCall:
     def path_with(self, parts: Mapping[str, str]) -> str:
         """Return the path with its parameters filled in."""
         return self.path.format(**{key: quote(part, safe="") for key, part in parts.items()})
-
-    place = path_with  # released name
 
     @property
     def pattern(self) -> str:
@@ -181,5 +180,4 @@ RIGHTS = (
 )
 
 
-# Former names, which are released.
-Right = PermittedEngineCall
+keep_former_names(__name__)

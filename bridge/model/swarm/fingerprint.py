@@ -15,6 +15,8 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from bridge.released import keep_former_names
+
 FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Frame", "UnforcedFrame"
 """Keys that the guard adds to a TaskTemplate, with fingerprints of the real spec that it hides."""
 
@@ -186,7 +188,4 @@ def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
 
 
-# Former names, which are released.
-frame_of = template_hash_without_secrets
-setup_of = service_settings_hash
-surroundings_of = scheduler_inputs_hash
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from typing import Any
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.versions.names import hand_made_base_names
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -302,8 +303,6 @@ class Service:
         """Return the references to Docker secrets called ``name`` or ``name_vN``."""
         return self._references_by_base_name.get(name, ())
 
-    named_as_by_hand = references_named_like  # released name
-
     @cached_property
     def _references_by_base_name(self) -> Mapping[str, tuple[Reference, ...]]:
         grouped: dict[str, tuple[Reference, ...]] = {}
@@ -332,8 +331,6 @@ class Service:
         """
         unfinished = self.update in {UpdateState.UPDATING, UpdateState.PAUSED}
         return (self.previous or frozenset()) if unfinished else frozenset()
-
-    returns_to = rollback_secret_ids  # released name
 
     @property
     def is_job(self) -> bool:
@@ -366,8 +363,6 @@ class Service:
         tasks prove a version, only if ``is_job`` is true.
         """
         return self.is_job or self.completed
-
-    exits = runs_to_completion  # released name
 
     @property
     def may_be_a_server(self) -> bool:
@@ -412,8 +407,6 @@ class Service:
         An update starts no task of a service that is scaled to 0.
         """
         return self.runs_to_completion and (self.desired_tasks > 0 or not self.is_scalable)
-
-    reruns = update_would_rerun  # released name
 
     @property
     def is_job_never_updated(self) -> bool:
@@ -491,8 +484,6 @@ class Task:
         """The key that the task shares with its replacement: its slot, or its node if global."""
         return self.slot, "" if self.slot else self.node
 
-    place = slot_key  # released name
-
     def has_spec_of(self, other: Task) -> bool:
         """Return whether two tasks have equal secrets, image, settings and ``--force`` count."""
         is_same_update = self.release == other.release and self.force_counter == other.force_counter
@@ -513,14 +504,10 @@ class Task:
         """Whether the orchestrator wants the task stopped."""
         return self.desired_state in {"shutdown", "remove"}
 
-    ending = should_stop  # released name
-
     @property
     def is_stranded_on_lost_node(self) -> bool:
         """Whether the task should stop, but its node is lost and will never report the stop."""
         return self.should_stop and self.lost
-
-    ghost = is_stranded_on_lost_node  # released name
 
     @property
     def was_stopped_externally(self) -> bool:
@@ -539,8 +526,6 @@ class Task:
             or (self.state == "rejected" and self.error in _EVICTED)
             or (self.state == "failed" and self.error.startswith(_CONTAINER_GONE))
         )
-
-    taken_away = was_stopped_externally  # released name
 
     @property
     def failed(self) -> bool:
@@ -584,8 +569,6 @@ class Task:
         """
         return self.live and self.state != "running" and not (self.should_stop or self.unplaced)
 
-    coming = is_starting  # released name
-
     @property
     def failed_to_start(self) -> bool:
         """Whether the task failed before its process started.
@@ -597,14 +580,10 @@ class Task:
         """
         return self.failed and (self.state == "rejected" or self.error.startswith(START_FAILED))
 
-    refused = failed_to_start  # released name
-
     @property
     def exited_by_itself(self) -> bool:
         """Whether the task's process started and then exited without being stopped."""
         return self.exited_with_0 or (self.failed and not self.failed_to_start)
-
-    ended_by_itself = exited_by_itself  # released name
 
     @property
     def running(self) -> bool:
@@ -612,7 +591,4 @@ class Task:
         return self.state == "running" and self.desired_state == "running"
 
 
-# Former names, which are released.
-place_of = mount_path_of
-is_in_the_way = targets_conflict
-Kind = ServiceMode
+keep_former_names(__name__)

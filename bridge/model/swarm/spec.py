@@ -14,6 +14,7 @@ from bridge.model.configuration.desired import FileFields
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.swarm.service import short_target
+from bridge.released import keep_former_names
 
 RawReference = Mapping[str, Any]
 """A reference in the Engine API's form: ``SecretID``, ``SecretName`` and ``File``."""
@@ -70,14 +71,10 @@ class Swap:
         """The names of the Docker secrets that the service gets."""
         return ", ".join(dict.fromkeys(file.name for file in self.files.values())) or self.to_name
 
-    to_names = new_docker_names  # released name
-
     def secret_at_target(self, target: str) -> dict[str, str]:
         """Return the ``SecretID`` and ``SecretName`` to mount as the file ``target``."""
         to_id, to_name = self.files.get(target, (self.to_id, self.to_name))
         return {"SecretID": to_id, "SecretName": to_name}
-
-    at = secret_at_target  # released name
 
     @property
     def summary(self) -> str:
@@ -217,8 +214,4 @@ def parallelism_of(update_config: RawReference) -> int:
     return int(update_config.get("Parallelism") or 0) if update_config else 1
 
 
-# Former names, which are released.
-edited_file = with_file_fields_applied
-new_file = file_fields_for_new_reference
-swapped = spec_with_swaps
-moved = references_after_swap
+keep_former_names(__name__)

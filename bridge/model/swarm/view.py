@@ -41,6 +41,7 @@ from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
+from bridge.released import keep_former_names
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")
@@ -77,8 +78,6 @@ class UnparsedObject:
         """Return whether this object may be a version of the named secret."""
         by_name = not self.name or self.name.lower().startswith(f"{secret}_v".lower())
         return self.kind == "secret" and (by_name or self.secret == secret)
-
-    may_be_of = may_be_version_of  # released name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -155,14 +154,10 @@ class SwarmView:
         """
         return any(unread.kind != "node" for unread in self.unread)
 
-    blind = property(lambda self: self.has_unparsed_objects)  # released name
-
     @cached_property
     def is_inconsistent(self) -> bool:
         """Whether the read is inconsistent, because a service changed during it."""
         return any(service.torn for service in self.services)
-
-    torn = property(lambda self: self.is_inconsistent)  # released name
 
     @property
     def may_miss_references(self) -> bool:
@@ -184,8 +179,6 @@ class SwarmView:
             return versions  # the set of existing services is unknown
         alive = self.service_by_id.keys() | self.unclear
         return tuple(version.without_removed_services(alive) for version in versions)
-
-    mirrors = property(lambda self: self.versions)  # released name
 
     def _without_removed_files(self, version: SecretVersion) -> SecretVersion:
         """Return a version without the files whose Docker secrets were removed.
@@ -229,8 +222,6 @@ class SwarmView:
         missing = (id_ for id_ in version.about if id_ not in self.service_by_id)
         return frozenset(() if self.has_unparsed_objects else missing) - self.unclear
 
-    gone_services = removed_service_ids  # released name
-
     def failure_on_removed_service(self, version: SecretVersion) -> str | None:
         """Return why a version failed on a service that was removed since; None if it did not."""
         if not version.quarantined:
@@ -239,8 +230,6 @@ class SwarmView:
         failures = version.quarantines(QuarantineCause.FAILURE)
         return next((why for service_id, why in failures.items() if service_id in gone), None)
 
-    failure_on_removed = failure_on_removed_service  # released name
-
     def pending_request(self, do: RequestCommand, name: str) -> OperatorRequest | None:
         """Return an operator's stored request for a secret, if its command is ``do``; else None.
 
@@ -248,8 +237,6 @@ class SwarmView:
         """
         request = self.wishes.get(name)
         return request if request and request.do == do and not request.refused else None
-
-    wish_to = pending_request  # released name
 
     def ids_being_adopted(self, name: str) -> frozenset[str]:
         """Return the ids of the Docker secrets in a secret's pending ``adopt`` request."""
@@ -264,8 +251,6 @@ class SwarmView:
         """Return the versions of one secret, from any source, newest first."""
         return self._versions_by_name.get((instance, name), ())
 
-    mirrors_of = versions_of  # released name
-
     @cached_property
     def _versions_by_name(self) -> Mapping[tuple[str, str], tuple[SecretVersion, ...]]:
         newest_first = sorted(self.versions, key=by_order, reverse=True)
@@ -277,8 +262,6 @@ class SwarmView:
     def version_by_id(self) -> Mapping[str, SecretVersion]:
         """Versions by the id of their Docker secret."""
         return {version.id: version for version in self.versions}
-
-    mirror_by_id = property(lambda self: self.version_by_id)  # released name
 
     @cached_property
     def service_by_name(self) -> Mapping[str, Service]:
@@ -306,8 +289,6 @@ class SwarmView:
         if secret is None or self.is_hand_made_alias(secret_id):
             return False
         return any(label.startswith(PREFIX) for label in secret.labels)
-
-    is_a_bridges = is_managed  # released name
 
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret could be adopted as a version of this instance.
@@ -344,8 +325,6 @@ class SwarmView:
         }
         return tuple(part for part in parts if part.id not in named)
 
-    strays = property(lambda self: self.files_without_a_version)  # released name
-
     def removable_files_without_a_version(self, instance: str) -> list[DockerSecret]:
         """Return an instance's Docker secrets that no version lists and nothing needs.
 
@@ -358,8 +337,6 @@ class SwarmView:
         )
         return [s for s in own if self.may_remove_file(s.id) and s.id not in self.needed_secret_ids]
 
-    litter = removable_files_without_a_version  # released name
-
     def may_remove_file(self, file_id: str) -> bool:
         """Return whether the Docker secret of one of a version's files may be removed.
 
@@ -368,8 +345,6 @@ class SwarmView:
         about a whole version, use ``needed_secret_ids``.
         """
         return not (self.may_miss_references or file_id in self.needed_files)
-
-    may_remove = may_remove_file  # released name
 
     def secret_occupying(self, name: str, instance: str) -> DockerSecret | None:
         """Return the Docker secret that prevents creating one with this name; None if it is free.
@@ -383,8 +358,6 @@ class SwarmView:
             if holder is None or holder in self.removable_files_without_a_version(instance)
             else holder
         )
-
-    holder_of = secret_occupying  # released name
 
     @cached_property
     def tasks_by_service(self) -> Mapping[str, tuple[Task, ...]]:
@@ -467,8 +440,6 @@ class SwarmView:
             (held, service) for service in self.services for held in service.previous or ()
         )
 
-    services_by_previous = property(lambda self: self.services_by_previous_secret)  # released name
-
     @cached_property
     def rolling_versions_by_service(self) -> Mapping[str, tuple[SecretVersion, ...]]:
         """Versions with an open rollout, by the id of the service being rolled."""
@@ -479,13 +450,9 @@ class SwarmView:
             if not record.done
         )
 
-    open_records = property(lambda self: self.rolling_versions_by_service)  # released name
-
     def latest_rollout_record(self, service: Service) -> RollRecord | None:
         """Return the record of the latest rollout that replaced a service's tasks."""
         return self._latest_rollout_record_by_service.get(service.id)
-
-    latest_record = latest_rollout_record  # released name
 
     @cached_property
     def _latest_rollout_record_by_service(self) -> Mapping[str, RollRecord | None]:
@@ -510,8 +477,6 @@ class SwarmView:
             for version in self.rolling_versions_by_service.get(service_id, ())
             if version.instance == instance
         ]
-
-    rolling_to = versions_rolling_to  # released name
 
     # --- aliases ---------------------------------------------------------------------------------
 
@@ -551,8 +516,6 @@ class SwarmView:
         """Return the hand-made Docker secrets that occupy the names of configured aliases."""
         holders = (self.secret_by_lower_name.get(name.lower()) for _, name in secret.aliases)
         return [holder for holder in holders if holder and not self.is_managed(holder.id)]
-
-    hand_made_under_alias = hand_made_secrets_with_alias_name  # released name
 
     def hand_made_versions(self, secret: DesiredSecret) -> tuple[DockerSecret, ...]:
         """Return a secret's hand-made Docker secrets that are in use or are aliases.
@@ -600,8 +563,6 @@ class SwarmView:
         """Ids of the versions that an alias holds. Any deploy may give them to a service."""
         return frozenset(filter(None, (alias.version_id for alias in self.alias_by_id.values())))
 
-    aliased_ids = property(lambda self: self.version_ids_held_by_aliases)  # released name
-
     @cached_property
     def services_by_alias(self) -> Mapping[str, tuple[Service, ...]]:
         """Services by the id of each alias that their Spec names."""
@@ -627,8 +588,6 @@ class SwarmView:
         used.update(*{task.secret_ids for task in self.tasks if task.unfinished})
         return frozenset(used)
 
-    used_ids = property(lambda self: self.used_secret_ids)  # released name
-
     def is_used(self, secret_id: str, absent: Collection[str]) -> bool:
         """Return whether a Spec, an unfinished task or an alias refers to a Docker secret.
 
@@ -652,8 +611,6 @@ class SwarmView:
         lost = frozenset(task.id for task in users if task.lost)
         return bool(lost) and not self.is_used(secret_id, lost)
 
-    is_lost = is_only_on_down_nodes  # released name
-
     @cached_property
     def tasks_by_secret(self) -> Mapping[str, tuple[Task, ...]]:
         """Unfinished tasks by the id of each Docker secret that they refer to."""
@@ -666,8 +623,6 @@ class SwarmView:
         records = (record for version in self.versions for record in version.records.values())
         return frozenset().union(*(record.baseline_ids for record in records if not record.done))
 
-    before_ids = property(lambda self: self.baseline_ids)  # released name
-
     @cached_property
     def rollback_target_ids(self) -> frozenset[str]:
         """Ids of the Docker secrets that a rollback by the bridge or by Swarm may restore.
@@ -677,8 +632,6 @@ class SwarmView:
         ids = self.baseline_ids.union(*(service.rollback_secret_ids for service in self.services))
         versions = filter(None, map(self.version_by_id.get, ids))
         return ids - {version.id for version in versions if version.leased and version.is_gone}
-
-    back_ids = property(lambda self: self.rollback_target_ids)  # released name
 
     @cached_property
     def identities_in_use(self) -> frozenset[Identity]:
@@ -721,8 +674,6 @@ class SwarmView:
             for identity in self.identities_in_use
         )
 
-    numbers_by_life = property(lambda self: self.used_numbers_by_path)  # released name
-
     @cached_property
     def unconfirmed_identities(self) -> frozenset[Identity]:
         """The Vault versions in use that a service of unknown kind has yet to confirm.
@@ -759,8 +710,6 @@ class SwarmView:
         recorded = self.baseline_ids.union(*self._baselines_of_taskless_rollouts())
         return self.used_secret_ids.union(recorded, self.standing_in, *previous)
 
-    needed_ids = property(lambda self: self.needed_secret_ids)  # released name
-
     def _baselines_of_taskless_rollouts(self) -> Iterator[frozenset[str]]:
         for version in self.versions:
             for service in self.services_by_secret.get(version.id, ()) if version.records else ():
@@ -777,8 +726,6 @@ class SwarmView:
         users = self.services_by_secret.get(secret_id, ())
         return bool(users) and not any(service.desired_tasks for service in users)
 
-    is_at_rest = is_used_only_at_zero_tasks  # released name
-
     def is_credential_shared(self, secret_id: str) -> bool:
         """Return whether another version holds the same credential as this generation.
 
@@ -792,8 +739,6 @@ class SwarmView:
             for tie in ties
             for other in self._versions_by_credential_key.get(tie, ())
         )
-
-    is_shared = is_credential_shared  # released name
 
     @cached_property
     def _versions_by_credential_key(self) -> Mapping[tuple[str, ...], tuple[SecretVersion, ...]]:
@@ -814,8 +759,6 @@ class SwarmView:
             if (other.namespace, other.mount) == engine:
                 yield version
 
-    of_static_role = versions_of_static_role  # released name
-
     @cached_property
     def secret_ids_of_live_tasks(self) -> frozenset[str]:
         """Ids of the Docker secrets of all tasks that are pending, starting or running.
@@ -831,8 +774,6 @@ class SwarmView:
             }
         )
 
-    live_ids = property(lambda self: self.secret_ids_of_live_tasks)  # released name
-
     @cached_property
     def secret_ids_of_running_tasks(self) -> frozenset[str]:
         """Ids of the Docker secrets of all running tasks, even of tasks that are being stopped.
@@ -845,8 +786,6 @@ class SwarmView:
             if task.state == "running" and not task.is_stranded_on_lost_node
         )
         return frozenset().union(*{task.secret_ids for task in running})
-
-    running_ids = property(lambda self: self.secret_ids_of_running_tasks)  # released name
 
     @cached_property
     def lost_tasks(self) -> frozenset[str]:
@@ -894,7 +833,4 @@ def hand_made_secrets_in_use(
     return by_name
 
 
-# Former names, which are released.
-hand_made_in_use = hand_made_secrets_in_use
-grouped = group_by_key
-Unread = UnparsedObject
+keep_former_names(__name__)

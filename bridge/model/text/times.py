@@ -6,6 +6,8 @@ import re
 from datetime import UTC, datetime
 from functools import lru_cache
 
+from bridge.released import keep_former_names
+
 _RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
 
 
@@ -76,8 +78,4 @@ def duration_text(seconds: float) -> str:
     return f"{seconds / UNITS[unit]:g}{unit}"
 
 
-# Former names, which are released.
-instant = parse_nanoseconds
-moment = parse_seconds
-known_moment = parse_seconds_or_none
-largest_unit = rounded_duration_text
+keep_former_names(__name__)

@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -77,7 +78,4 @@ class ReadUnit:
         return len(self.sources)
 
 
-# Former names, which are released.
-Apart = UnbatchedReason
-Page = CachedResponse
-Unit = ReadUnit
+keep_former_names(__name__)

@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import Iterable
 from math import inf
 
+from bridge.released import keep_former_names
+
 PAUSE = 1.0
 """Seconds without polling after a 429, the default interval of a rate limit quota."""
 
@@ -31,13 +33,9 @@ class Throttle:
         """Return the fewest seconds between two polls."""
         return float(self._gap * 0.5 ** ((now - self._since) / HALF_LIFE))
 
-    gap = min_poll_gap  # released name
-
     def record_poll(self, now: float) -> None:
         """Record that a poll was sent."""
         self._sent.append(now)
-
-    sent = record_poll  # released name
 
     def record_rate_limit(self, api_paths: Iterable[str], now: float) -> bool:
         """Record the API paths that were answered with 429; return whether polling slows down.
@@ -54,4 +52,5 @@ class Throttle:
             self._last_path = api_path
         return slowed
 
-    refused = record_rate_limit  # released name
+
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 
 def writer_of(created_by: Mapping[str, object]) -> str:
@@ -124,13 +125,9 @@ class VaultView:
         """Return the result for a path or role; ``NOT_READ_YET`` if it was never queried."""
         return self.paths.get(source, NOT_READ_YET)
 
-    at = result_for  # released name
-
     def queried_at(self, source: Source) -> float:
         """Return when a path or role was queried, seconds since the epoch."""
         return self.asked.get(source, self.as_of)
-
-    asked_at = queried_at  # released name
 
     @property
     def unreachable_message(self) -> str:
@@ -142,8 +139,6 @@ class VaultView:
         ]
         return errors[0] if errors and len(errors) == len(self.paths) else ""
 
-    unreachable = unreachable_message  # released name
-
     @property
     def login_refused(self) -> bool:
         """Whether Vault is reachable but refuses the login."""
@@ -153,5 +148,4 @@ class VaultView:
         )
 
 
-# Former names, which are released.
-version_of = unusable_version_number
+keep_former_names(__name__)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
+from bridge.released import keep_former_names
 
 
 class Deletion(StrEnum):
@@ -90,8 +91,6 @@ class Unreadable:
     def is_vault_unavailable(self) -> bool:
         """Whether Vault is unavailable or was not yet queried, so the path's state is unknown."""
         return self.reason in _NOT_QUERIED
-
-    away = is_vault_unavailable  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,8 +198,6 @@ class Life:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         return replace(self, started=self.started + by, ends=self.ends + by)
 
-    moved = shifted  # released name
-
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
@@ -220,8 +217,6 @@ class Unknown:
     def is_vault_unavailable(self) -> bool:
         """Whether Vault could not be reached."""
         return self.reason == Reason.VAULT_UNREACHABLE
-
-    away = is_vault_unavailable  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,3 +249,6 @@ class CredentialState:
 _NOT_QUERIED = VAULT_UNAVAILABLE | {Reason.LOOKING_AGAIN}
 
 Document = KvDocument | RoleDocument | StaticDocument | IssuerDocument | PathList
+
+
+keep_former_names(__name__)

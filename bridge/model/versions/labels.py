@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.source import Identity, Source, source_from_label
+from bridge.released import keep_former_names
 
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
@@ -218,9 +219,4 @@ _BY_SERVICE = (
 )
 
 
-# Former names, which are released.
-read_by_name = read_labels_with_prefix
-labels_of = identity_labels
-labels_by_service = label_names_by_service
-must_know_layout = require_known_layout
-Origin = VersionOrigin
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from bridge.model.versions.labels import PREFIX, source_label
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.released import keep_former_names
 
 _MAX_DOCKER_NAME = 64
 """Docker's limit on the length of a secret or config name."""
@@ -127,10 +128,4 @@ def rotation_name(instance: str, secret: str, identity: Identity) -> str:
     return f"{secret}@{identity.version}-{short_digest_suffix(*parts)}"
 
 
-# Former names, which are released.
-name_of_file = docker_base_name_of_file
-is_hand_made = is_named_like_hand_made_version
-suffix_of = short_digest_suffix
-names_of = candidate_docker_names
-names_by_hand = hand_made_base_names
-rotation_of = rotation_name
+keep_former_names(__name__)

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from bridge.released import keep_former_names
+
 
 @dataclass(frozen=True, slots=True)
 class LiveVersions:
@@ -63,7 +65,4 @@ def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
         yield overlap
 
 
-# Former names, which are released.
-Step = LiveVersions
-Window = Overlap
-windows = overlaps
+keep_former_names(__name__)

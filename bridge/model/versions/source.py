@@ -22,6 +22,7 @@ from typing import Any, ClassVar, Protocol
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import CredentialState, Deletion, Document, Unreadable
+from bridge.released import keep_former_names
 
 _KINDS: list[type[Source]] = []
 
@@ -385,8 +386,6 @@ class Identity:
         """Whether this is an adopted Docker secret whose value is in no Vault version."""
         return self.version == HAND_MADE_VERSION
 
-    by_hand = is_hand_made  # released name
-
     @property
     def order(self) -> tuple[int, int, int]:
         """The sort key. It includes ``created``, since a restored Vault may reuse a number."""
@@ -412,8 +411,4 @@ def hand_made_identity(source: Source, created: float) -> Identity:
     return Identity(source, ROLE_PATH_CREATED, HAND_MADE_VERSION, exact.replace("+00:00", "Z"))
 
 
-# Former names, which are released.
-source_from = source_from_label
-Ending = InvalidatedBy
-ONE_LIFE = ROLE_PATH_CREATED
-made_by_hand = hand_made_identity
+keep_former_names(__name__)

@@ -38,6 +38,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
+from bridge.released import keep_former_names
 
 FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
@@ -83,8 +84,6 @@ class SwarmObservation:
     def view_with_version_ids_and_kinds(self) -> SwarmView:
         """The view that decisions are made on."""
         return with_service_kinds(with_version_ids(self.view), self.rollout)
-
-    by_version = property(lambda self: self.view_with_version_ids_and_kinds)  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -211,13 +210,9 @@ class SwarmCache:
         batches = ceil(len(self._recent) / MAX_SERVICES_READ_BY_ID)
         return self._recent_at + min(FAILURE_POLL_SECONDS * batches, MAX_FAILURE_POLL_SECONDS)
 
-    due = next_poll_at  # released name
-
     def invalidate_all(self) -> None:
         """Make the next read a full one."""
         self._observation = None
-
-    forget = invalidate_all  # released name
 
     def invalidate(
         self,
@@ -237,8 +232,6 @@ class SwarmCache:
     def disable(self) -> None:
         """Make every read a full one from now on."""
         self._stopped = True
-
-    stop = disable  # released name
 
     def begin_read(self, now: float) -> tuple[SwarmObservation, ObjectsToRefresh] | None:
         """Begin a read: return the latest observation and the objects to refresh in it.
@@ -270,8 +263,6 @@ class SwarmCache:
             nodes=outdated.nodes,
         )
 
-    begin = begin_read  # released name
-
     def store(self, observation: SwarmObservation, now: float | None = None) -> None:
         """Store the observation of a finished read.
 
@@ -286,8 +277,6 @@ class SwarmCache:
             self._full_read_at = self._recent_at = now
             if self._recent:
                 self._recent = _services_that_may_fail_soon(self.view, self._instance)
-
-    keep = store  # released name
 
 
 def services_to_poll(view: SwarmView, instance: str) -> frozenset[str]:
@@ -407,9 +396,4 @@ def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
 
 
-# Former names, which are released.
-is_settled = is_service_in_steady_state
-Seen = SwarmObservation
-Again = ObjectsToRefresh
-moving = services_to_poll
-rotated_lately = recently_rotated_services
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.reporting.events import Event as Told
+from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
@@ -137,7 +138,4 @@ class EventListener:
         self._reported = type(error)
 
 
-# Former names, which are released.
-is_heartbeat = is_leader_lease_event
-Follower = EventHandler
-Listener = EventListener
+keep_former_names(__name__)

@@ -81,6 +81,7 @@ from bridge.model.versions.labels import (
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.cache import MAX_SERVICES_READ_BY_ID, ObjectsToRefresh, SwarmObservation
 from bridge.observe.swarm.parsed import ParseCache
+from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
@@ -692,7 +693,4 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
     )
 
 
-# Former names, which are released.
-look_at_swarm = read_swarm_view
-see_swarm = observe_whole_swarm
-see_again = refresh_observation
+keep_former_names(__name__)

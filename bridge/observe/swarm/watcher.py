@@ -12,6 +12,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.cache import ObjectsToRefresh, SwarmCache, SwarmObservation
 from bridge.observe.swarm.parsed import ParseCache
 from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
+from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
@@ -67,8 +68,6 @@ class SwarmWatcher:
         self.is_whole = False
         return self.cache.view
 
-    look = read_changes  # released name
-
     def read_again(self, ids: Collection[str]) -> SwarmView:
         """Read these services and Docker secrets, the state config and the nodes.
 
@@ -113,8 +112,6 @@ class SwarmWatcher:
         self.full_read_took = self._full_read_ended - now
         return self.cache.view
 
-    look_at_all = read_all  # released name
-
     def _try_to_refresh_objects(
         self, observation: SwarmObservation, refresh: ObjectsToRefresh
     ) -> SwarmObservation | None:
@@ -130,5 +127,4 @@ class SwarmWatcher:
         return None
 
 
-# Former names, which are released.
-SwarmWatch = SwarmWatcher
+keep_former_names(__name__)

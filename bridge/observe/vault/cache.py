@@ -15,6 +15,7 @@ from dataclasses import replace
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 MAX_TIMEOUTS_IN_A_ROW = 3
 """Most consecutive requests that may time out.
@@ -58,22 +59,16 @@ class VaultAnswers:
         """Whether a request may be retried at once, which stops after several failures in a row."""
         return self._failures <= 1
 
-    patient = may_retry_at_once  # released name
-
     @property
     def has_all_answers(self) -> bool:
         """Whether every source has an answer, or Vault as a whole is unavailable."""
         return self.down is not None or len(self._answers) == len(self._sources)
-
-    complete = has_all_answers  # released name
 
     @property
     def extra_list_requests(self) -> int:
         """Number of requests that the path lists took, beyond one for each list."""
         lists = (answer for answer in self._answers.values() if isinstance(answer, PathList))
         return sum(answer.requests - 1 for answer in lists)
-
-    listing = extra_list_requests  # released name
 
     def set_sources(self, sources: Sequence[Source]) -> None:
         """Change the sources; the answers for remaining ones are kept."""
@@ -86,8 +81,6 @@ class VaultAnswers:
             self._pending.pop(source, None)
             self._not_before.pop(source, None)
         self._awaited -= removed
-
-    follow = set_sources  # released name
 
     def expect(self, sources: Iterable[Source]) -> None:
         """Mark the next answer for these sources as awaited, so that it wakes the loop."""
@@ -138,8 +131,6 @@ class VaultAnswers:
         ]
         return self.release(now) or any(changes) or was_down is not None
 
-    note = store  # released name
-
     @property
     def release_at(self) -> float:
         """The time at which to call ``release``; infinity while nothing is held back."""
@@ -167,15 +158,11 @@ class VaultAnswers:
             for source, (answer, _) in pending
         )
 
-    held_back = held_back_count  # released name
-
     def changed_sources(self, answers: AnswersBySource) -> list[Source]:
         """Return the sources for which these answers, not yet stored, differ from the cache."""
         return [
             s for s, answer in answers.items() if _has_answer_changed(answer, self._answers.get(s))
         ]
-
-    changed = changed_sources  # released name
 
     def was_read_since(self, source: Source, since: float) -> bool:
         """Return whether the answer in use was requested since then, or the source is unwatched."""
@@ -273,5 +260,4 @@ def _has_newer_version_or_more_paths(
 _NEVER = float("inf")
 
 
-# Former names, which are released.
-is_away = means_vault_unavailable
+keep_former_names(__name__)

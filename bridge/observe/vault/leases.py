@@ -13,6 +13,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, Unknown, Unreadable
 from bridge.observe.vault.cache import MAX_TIMEOUTS_IN_A_ROW
 from bridge.observe.vault.read import look_up_generation
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 REQUESTS_PER_LOOKUP = 2
@@ -41,8 +42,6 @@ class LeaseLookups:
         self._views = {key: view.shifted(shift) for key, view in self._views.items()}
         self._expiries = {key: expiry + shift for key, expiry in self._expiries.items()}
 
-    move = shift_times  # released name
-
     def forget(self, secret_ids: Iterable[str] | None = None) -> None:
         """Drop the answers for some generations, or for all, so that they are looked up again."""
         for secret_id in list(self._views if secret_ids is None else secret_ids):
@@ -61,8 +60,6 @@ class LeaseLookups:
         settled = {key: view for key, view in self._views.items() if view.lease_and_token_alive}
         oldest = sorted(settled, key=lambda key: settled[key].as_of)[:count]
         self._views = {key: view for key, view in settled.items() if key not in oldest}
-
-    age = drop_stale_answers  # released name
 
     def look_up_missing(
         self,
@@ -83,8 +80,6 @@ class LeaseLookups:
             # Leases are often lost together, and a service needs all of them in one update (I17).
             self.forget(companions)
             self._look_up_generations(swarm, vault, clock, between)
-
-    look = look_up_missing  # released name
 
     def _generation_ids_with_task_failure_since_lookup(
         self, swarm: SwarmView, now: float
@@ -161,8 +156,6 @@ class LeaseLookups:
         }
         return min(times, default=None)
 
-    next_look = next_lookup_at  # released name
-
     def _with_last_known_expiry(self, secret_id: str, view: GenerationView) -> GenerationView:
         """Return the view with the lease's last known expiry, if Vault gave no answer for it."""
         if not isinstance(view.lease, Unknown):
@@ -175,5 +168,4 @@ class LeaseLookups:
         return ours and leased is not None and leased.is_tracked
 
 
-# Former names, which are released.
-Lookups = LeaseLookups
+keep_former_names(__name__)

@@ -15,12 +15,6 @@ from dataclasses import dataclass, field
 
 from bridge.model.configuration.settings import Settings
 from bridge.model.vault.folder import ReadUnit
-from bridge.model.vault.throttle import (  # noqa: F401 - earlier releases offer them here
-    HALF_LIFE,
-    LONGEST_GAP,
-    PAUSE,
-    Throttle,
-)
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
@@ -31,6 +25,7 @@ from bridge.observe.vault.schedule import (
     request_count_including_listings,
     seconds_between_tree_listings,
 )
+from bridge.released import keep_former_names
 from bridge.sources.static.source import StaticRoles
 
 QUIET_RPS = 2.0
@@ -202,8 +197,6 @@ class RecentlyChangedPaths:
         """Keep changed sources recent for as long as they are being rolled out."""
         self.add((source for source in rolling if source in self._until), now)
 
-    extend = keep_recent_while_rolling_out  # released name
-
     def period(self, unit: ReadUnit, now: float) -> float | None:
         """Return the seconds until a unit's next read; None if it has no recent change."""
         if self._until.keys().isdisjoint(unit):
@@ -213,8 +206,4 @@ class RecentlyChangedPaths:
         return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)
 
 
-# Former names, which are released.
-RecentChanges = RecentlyChangedPaths
-Load = PollLoad
-Pace = PollPeriods
-pace_of = poll_periods_for
+keep_former_names(__name__)

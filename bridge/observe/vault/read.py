@@ -23,6 +23,7 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.cache import VaultAnswers
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import ReadUnits
@@ -230,9 +231,4 @@ def parse_lifetime(raw: Json, now: float) -> Life:
     )
 
 
-# Former names, which are released.
-look_at_vault = read_vault_view
-is_up_after = is_vault_up_judging_by_answers
-look_at = read_unit
-look_at_generation = look_up_generation
-read_life = parse_lifetime
+keep_former_names(__name__)

@@ -11,6 +11,7 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
@@ -149,6 +150,4 @@ class RequestPathWatcher:
             return error
 
 
-# Former names, which are released.
-RequestWatcher = RequestPathWatcher
-read_versions = read_kv_version_metadata
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterable, Sequence
 from bridge.model.backoff import backoff_delay
 from bridge.model.vault.folder import ReadUnit
 from bridge.model.versions.source import InvalidatedBy, Source
+from bridge.released import keep_former_names
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
@@ -84,8 +85,6 @@ class VaultSchedule:
         first = self._index_of_unit_due_first()
         return _NEVER if first is None else max(self._due[first], self._not_before)
 
-    due = next_due_at  # released name
-
     def take_due_unit(self, now: float) -> ReadUnit | None:
         """Return the unit to read now, and mark it as being read; None if nothing is due."""
         if self.next_due_at() > now:
@@ -101,8 +100,6 @@ class VaultSchedule:
         self._due.pop(number, None)
         self._probing = self.is_vault_unavailable
         return self._units[number]
-
-    take = take_due_unit  # released name
 
     def _due_unit_indexes(self, numbers: Iterable[int], now: float) -> list[int]:
         return [number for number in numbers if self._due.get(number, _NEVER) <= now]
@@ -121,8 +118,6 @@ class VaultSchedule:
         if number is not None and self._units[number] is unit:
             due = max(self._next_poll_time(number, started), started + pause)
             self._set_due_time(number, min(due, repeat_at) if repeat_at > started else due)
-
-    answered = record_answer  # released name
 
     def record_outage(self, unit: ReadUnit, now: float, retry_after: float) -> None:
         """Schedule the next attempt after Vault as a whole gave no answer.
@@ -145,27 +140,19 @@ class VaultSchedule:
         if number is not None:
             self._set_due_time(number, now)
 
-    failed = record_outage  # released name
-
     def pause_until(self, until: float) -> None:
         """Send no request before ``until``."""
         self._not_before = max(self._not_before, until)
-
-    rest = pause_until  # released name
 
     def retry_by(self, when: float) -> None:
         """During an outage, retry by ``when``, but not before Vault's ``Retry-After``."""
         if self.is_vault_unavailable:
             self.resumes_at = min(self.resumes_at, max(when, self._not_before))
 
-    hurry = retry_by  # released name
-
     def prioritize(self, sources: Iterable[Source]) -> None:
         """Give these sources priority among the due ones, until the next call."""
         self._preferred.clear()
         self._preferred.update(self._unit_of[s] for s in sources if s in self._unit_of)
-
-    prefer = prioritize  # released name
 
     def read_by(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
         """Read these sources by ``when``; a request in flight that is older does not count.
@@ -185,8 +172,6 @@ class VaultSchedule:
             elif self._due[number] > when:
                 self._set_due_time(number, when)
 
-    want = read_by  # released name
-
     def make_all_due(self, now: float) -> None:
         """Make every unit due that is not in flight, in the order of the units.
 
@@ -196,8 +181,6 @@ class VaultSchedule:
         for number in self._due:
             self._due[number] = now
         self._heap = [(now, number) for number in sorted(self._due)]
-
-    all_due = make_all_due  # released name
 
     def set_units(
         self, units: Sequence[ReadUnit], period: float, brisk: float | None = None
@@ -218,8 +201,6 @@ class VaultSchedule:
         self._rebuild(units, due, in_flight)
         self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
         self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
-
-    lay_out = set_units  # released name
 
     def _rebuild(
         self,
@@ -312,7 +293,4 @@ MAX_POLL_SHARE_OF_RPS = 0.75
 """Largest share of ``max_rps`` for polling; the rest is for leases."""
 
 
-# Former names, which are released.
-watch_period = poll_period_per_path
-list_pause = seconds_between_tree_listings
-with_lists = request_count_including_listings
+keep_former_names(__name__)

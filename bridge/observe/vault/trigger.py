@@ -18,6 +18,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Trigger
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Prefix, Source
+from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 
@@ -111,8 +112,6 @@ class PendingTriggerWrites:
         paths = set(named)
         return named + [role for rotate_on, role in self._rotations if rotate_on in paths]
 
-    with_rotated = with_rotated_roles  # released name
-
     def add(self, created: str, sources: Iterable[Source], now: float) -> None:
         """Track a write that was just observed."""
         unread = set(sources)
@@ -133,14 +132,10 @@ class PendingTriggerWrites:
             self.answered = self._open.popleft().created
         return self.answered != before
 
-    settle = close_completed  # released name
-
     def take_sources_read_for_trigger(self) -> set[Source]:
         """Return the sources that were read for a write since the previous call."""
         sources, self._read = self._read, set()
         return sources
-
-    take_sources = take_sources_read_for_trigger  # released name
 
 
 def _paths_named_in_trigger_version(version: Mapping[str, Any]) -> set[str]:
@@ -183,7 +178,4 @@ def _is_source_named_in_paths(source: Source, paths: set[str], unknown: set[str]
     return source.leased and any(source.holds_role(path.rpartition("/")[2]) for path in paths)
 
 
-# Former names, which are released.
-Writes = WritesToTriggerPath
-Questions = PendingTriggerWrites
-named = sources_named_by
+keep_former_names(__name__)

@@ -36,6 +36,7 @@ from bridge.observe.vault.schedule import (
     VaultSchedule,
     seconds_between_tree_listings,
 )
+from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
@@ -159,16 +160,12 @@ class VaultWatcher:
                 self._rebuild_schedule(self._clock.boot())
             return self._pace.lookups
 
-    lookup_period = reserve_lookups_and_get_period  # released name
-
     def take_path_changed_flag(self) -> bool:
         """Return whether a path has changed since the previous call."""
         with self._changed:
             changed = self._has_changed
             self._has_changed = False
             return changed
-
-    take_changed = take_path_changed_flag  # released name
 
     def take_lookups_requested(self) -> bool:
         """Return whether the trigger has named a role since the previous call."""
@@ -177,22 +174,16 @@ class VaultWatcher:
             self._lookups_requested = False
             return requested
 
-    take_lookups_asked = take_lookups_requested  # released name
-
     def take_sources_read_for_trigger(self) -> set[Source]:
         """Return the sources that were read for the trigger since the previous call."""
         with self._changed:
             return self._trigger_writes.take_sources_read_for_trigger()
-
-    take_triggered = take_sources_read_for_trigger  # released name
 
     @property
     def next_due_at(self) -> float | None:
         """The time of the next request, on the boot clock; None while threads poll."""
         with self._changed:
             return None if self._threads_running else self._schedule.next_due_at()
-
-    due = next_due_at  # released name
 
     def view(self) -> VaultView:
         """Return the cached state of Vault."""
@@ -226,8 +217,6 @@ class VaultWatcher:
             else:
                 self._await_answers(refresh, timeout)
         return self.view()
-
-    told = vault_snapshot  # released name
 
     def read_again(
         self, sources: Collection[Source], timeout: float, *, delay: float = 0.0
@@ -273,16 +262,12 @@ class VaultWatcher:
             self._schedule.read_by(wanted, self._clock.boot() + seconds)
             self._changed.notify_all()
 
-    want = read_within  # released name
-
     def prioritize(self, sources: Iterable[Source]) -> None:
         """Give these sources priority among the due ones, since they are being rolled out."""
         rolling = list(sources)
         with self._changed:
             self._schedule.prioritize(rolling)
             self._recent.keep_recent_while_rolling_out(rolling, self._clock.boot())
-
-    prefer = prioritize  # released name
 
     def forget(self, sources: Iterable[Source]) -> None:
         """Drop the answers for some paths, and read them at once."""
@@ -314,8 +299,6 @@ class VaultWatcher:
             self._schedule.retry_by(self._clock.boot() + seconds)
             self._changed.notify_all()
 
-    hurry = retry_within  # released name
-
     def pause(self) -> None:
         """Send no requests until ``resume``, since another bridge leads."""
         with self._changed:
@@ -337,14 +320,10 @@ class VaultWatcher:
                 return
         self.read_all_due()
 
-    go_on = resume  # released name
-
     def wait_until_all_paths_are_read(self, seconds: float, stopping: Callable[[], bool]) -> None:
         """Wait until the threads have read every path once, for at most ``seconds``."""
         with self._changed:
             self._wait_until_all_sources_answered(seconds, stopping)
-
-    wait_for_all = wait_until_all_paths_are_read  # released name
 
     def _wait_until_all_sources_answered(
         self, seconds: float, stopping: Callable[[], bool]
@@ -376,8 +355,6 @@ class VaultWatcher:
                 self._first_read_announced = False
             self._changed.notify_all()
             return bool(new)
-
-    follow = set_sources  # released name
 
     # --- polling ----------------------------------------------------------------------------------
 
@@ -420,8 +397,6 @@ class VaultWatcher:
                     self._answers.release(inf)  # no thread would do it later
                     return
             self._read_unit(self._vault, unit)
-
-    catch_up = read_all_due  # released name
 
     def _poll(self, finished: threading.Event, delay: float) -> None:
         vault = self._session_for_thread()
@@ -698,3 +673,6 @@ class VaultWatcher:
 def _hold_back_seconds(period: float) -> float:
     """Return the seconds for which to hold a change back, so that other paths are read too."""
     return min(period * 1.25, LONGEST_HOLD_BACK)
+
+
+keep_former_names(__name__)

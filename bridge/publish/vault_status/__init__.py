@@ -11,6 +11,7 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
+from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import Log, describe_traceback
@@ -138,5 +139,4 @@ class _StatusWriterThread(threading.Thread):
             self._writer.withdraw_heartbeat("Stopped", "another bridge is taking over")
 
 
-# Former names, which are released.
-VaultStatus = VaultStatusSink
+keep_former_names(__name__)

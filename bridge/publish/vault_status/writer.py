@@ -27,6 +27,7 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.publish.vault_status.copies import CachedDocument, DocumentCache
+from bridge.released import keep_former_names
 from bridge.report.outage import describe_outage
 from bridge.report.vault_status.documents import (
     ALL,
@@ -190,8 +191,6 @@ class StatusWriter:
         triggered = world.vault.triggered
         self._trigger = TriggerEntry(trigger.mount, trigger.path, triggered) if trigger else None
 
-    follow = update_from_cycle  # released name
-
     def write(self) -> bool:
         """Perform some of the due writes; return whether to call again at once."""
         if self._sent_heartbeat is None:
@@ -230,8 +229,6 @@ class StatusWriter:
             self._stored_heartbeat = self._store.write(
                 self._folder + HEARTBEAT, asdict(heartbeat), self._stored_heartbeat.version
             )
-
-    resign = withdraw_heartbeat  # released name
 
     def report_outage(self, error: str, outage: Outage, now: float) -> None:
         """Write a heartbeat that vouches for nothing and has the deadline, even as a standby.
@@ -414,5 +411,4 @@ class StatusWriter:
         del self._unannotated[source]
 
 
-# Former names, which are released.
-Writer = StatusWriter
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -54,8 +55,6 @@ class BridgeState:
             return self.vitals.trouble
         return self.report.trouble if self.report else ""
 
-    trouble = cycle_error  # released name
-
 
 @dataclass(frozen=True, slots=True)
 class HttpResponse:
@@ -88,6 +87,4 @@ RouteHandler = Callable[[BridgeState], HttpResponse]
 """Returns the answer for one path. The server's thread calls it, one request at a time."""
 
 
-# Former names, which are released.
-Known = BridgeState
-Answer = HttpResponse
+keep_former_names(__name__)

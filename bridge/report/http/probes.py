@@ -13,6 +13,7 @@ from bridge.model.reporting.vitals import (
     vault_problem_message,
 )
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.outage import describe_outage
@@ -181,5 +182,4 @@ def problems_needing_operator(report: CycleReport) -> Iterator[str]:
         yield f"{subject}: {message} ({reason})"
 
 
-# Former names, which are released.
-failures = problems_needing_operator
+keep_former_names(__name__)

@@ -26,6 +26,7 @@ from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
@@ -73,8 +74,6 @@ class ActionLog:
         """
         self._view = view
 
-    follow = set_view  # released name
-
     def log_action(self, outcome: Outcome) -> None:
         """Log the outcome of an action. The bridge's own bookkeeping is logged at debug level."""
         action = outcome.action
@@ -88,8 +87,6 @@ class ActionLog:
                     continue
                 self._log_confirmed_revocation(action, log)
             self._log_outcome(outcome, log)
-
-    tell = log_action  # released name
 
     def _log_confirmed_revocation(self, action: TendGeneration, log: Log) -> None:
         """Log that a retired lease is revoked; its custody token is released only after that."""
@@ -268,6 +265,4 @@ def _subject_of_secret_swap(
     )
 
 
-# Former names, which are released.
-Fact = ActionSubject
-facts_of = subjects_of
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from bridge import encode
 from bridge.model.advice.step import Setting
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, Event
+from bridge.released import keep_former_names
 from bridge.report.remedies import remedy
 
 _IN_LIVE_LINES = frozenset(
@@ -101,5 +102,4 @@ def _log_line_as_sentence(
     return f"{sentence}\n  To do: {advice}" if advice else sentence
 
 
-# Former names, which are released.
-brief = brief_formatter
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 MAX_SIMILAR_LINES = 5
@@ -64,8 +65,6 @@ class StateLog:
         if outcome.verdict and (secret := getattr(outcome.action, "secret", "")):
             self._held.add((secret, "", str(outcome.verdict.reason)))
 
-    know = mark_as_logged  # released name
-
     def log_changes(self, plan: Plan) -> None:
         """Log the states, holds and warnings that have changed since the previous plan.
 
@@ -84,8 +83,6 @@ class StateLog:
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
         self._log_lifted_holds(sorted(self._held - holds.keys() - retrying))
         self._held = set(holds) | retrying
-
-    tell = log_changes  # released name
 
     def _forget_removed_secrets(self, conditions: Collection[Condition]) -> None:
         """Drop the remembered state of secrets that no longer exist.
@@ -206,13 +203,9 @@ class LifecycleLog:
         elif leader:
             self._log.info(Event.STANDS_BY, leader=leader)
 
-    tell_lead = log_leadership  # released name
-
     def log_cancelled_cycle(self, error: Exception) -> None:
         """Log that a cycle was cancelled."""
         self._log.warning(Event.CYCLE_CANCELLED, message=str(error))
-
-    tell_given_up = log_cancelled_cycle  # released name
 
     def log_cycle_error(self, error: Exception) -> str:
         """Log why a cycle failed, unless the previous cycle failed with the same type of error.
@@ -232,8 +225,6 @@ class LifecycleLog:
             self._log.error(Event.CYCLE_FAILED, error=describe_traceback(error))
         return message
 
-    tell_trouble = log_cycle_error  # released name
-
     def log_token_expiry(self, at: float) -> None:
         """Warn that the Vault token in the bridge's token file expires at the time ``at``.
 
@@ -248,8 +239,5 @@ class LifecycleLog:
             self._log.info(Event.CYCLES_RESUMED)
         self._error_type = None
 
-    tell_cycle = record_successful_cycle  # released name
 
-
-# Former names, which are released.
-Lifecycle = LifecycleLog
+keep_former_names(__name__)

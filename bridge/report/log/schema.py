@@ -7,6 +7,7 @@ from typing import Any
 
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS, Event
+from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -67,6 +68,4 @@ def log_event_table_lines() -> Iterator[str]:
         yield f"| `{event}` | {definition.level} | {definition.meaning} | {fields} |"
 
 
-# Former names, which are released.
-field_table = log_field_table_lines
-event_table = log_event_table_lines
+keep_former_names(__name__)

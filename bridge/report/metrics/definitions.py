@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from bridge.released import keep_former_names
+
 PREFIX = "vault_bridge_"
 
 
@@ -41,8 +43,6 @@ class Metric:
     def full_name(self) -> str:
         """The metric's name as it is exported, with the prefix that all metrics share."""
         return PREFIX + self.name
-
-    full = full_name  # released name
 
 
 def _metric_of_every_bridge(
@@ -292,5 +292,4 @@ ROLL_OUTCOMES = BEGUN, CONVERGED, FAILED, WENT_BACK = "begun", "converged", "fai
 """Values of the label ``outcome`` of ``rolls_total``."""
 
 
-# Former names, which are released.
-Kind = MetricType
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 from bridge.report.next_step import next_step, without_lease_ids
 from bridge.report.notifications.problems import SWARM_UNAVAILABLE, CycleFacts, ProblemSubject
 from bridge.report.remedies import remedy
@@ -191,8 +192,4 @@ def _last_sentence_of_notification(cause: str) -> str:
     return "`vault-bridge status` shows more."
 
 
-# Former names, which are released.
-troubled = problem_message
-recovered = recovery_message
-happened = event_message
-trial = notification_test_message
+keep_former_names(__name__)

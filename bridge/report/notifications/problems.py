@@ -16,6 +16,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
+from bridge.released import keep_former_names
 from bridge.report.outage import describe_outage
 from bridge.report.status.table import first_expiry_sentence
 
@@ -64,8 +65,6 @@ class Problem:
     def affects_all_secrets(self) -> bool:
         """Whether the cause affects all secrets, as an outage of Vault or of the swarm does."""
         return self.cause == SWARM_UNAVAILABLE or self.cause in _GLOBAL_REASONS
-
-    whole = affects_all_secrets  # released name
 
 
 @dataclass(frozen=True, slots=True)
@@ -283,10 +282,4 @@ def _one_off_event(outcome: Outcome, world: World, instance: str) -> OneOffEvent
     return OneOffEvent(Topic.ROTATED, action.secret, Reason.CONVERGED, description)
 
 
-# Former names, which are released.
-Place = ProblemSubject
-Happening = OneOffEvent
-Facts = CycleFacts
-facts_of = cycle_facts
-troubles_of = problems_of
-happenings_of = one_off_events_of
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from dataclasses import replace
 from urllib.parse import parse_qs
 
 from bridge import __version__
+from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.page.rows import RowContext, details_of, rows_of
 from bridge.report.page.summary import banners, bridge_status_lines, headline, reason_counts
@@ -116,5 +117,4 @@ def rows_matching_search(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
     return tuple(row for row in rows if all(word in row.search_text for word in words))
 
 
-# Former names, which are released.
-matching = rows_matching_search
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from markupsafe import Markup, escape
 from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
+from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
 from bridge.report.page.states import (
@@ -131,6 +132,4 @@ def _backticks_to_code_tags(text: str) -> Markup:
     return Markup(re.sub(r"`([^`]+)`", r"<code>\1</code>", str(escape(text))))  # noqa: S704
 
 
-# Former names, which are released.
-headers = security_headers
-render = render_page
+keep_former_names(__name__)

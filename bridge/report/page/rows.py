@@ -19,6 +19,7 @@ from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
+from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
@@ -74,8 +75,6 @@ class RowContext:
     def versions_of(self, name: str) -> tuple[SecretVersion, ...]:
         """Return the mirrored versions of one secret, newest first."""
         return self.world.swarm.versions_of(self.desired.instance, name)
-
-    mirrors_of = versions_of  # released name
 
 
 def rows_of(conditions: Iterable[Condition], context: RowContext) -> list[Row]:
@@ -326,6 +325,4 @@ def vault_ui_url(address: str, source: Source) -> str:
     return f"{address.rstrip('/')}/ui/vault/secrets/{mount}/{path}{tail}"
 
 
-# Former names, which are released.
-Scene = RowContext
-link_to = vault_ui_url
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from bridge.model.reporting.vitals import (
     vault_outage,
     vault_problem_message,
 )
+from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
@@ -224,6 +225,4 @@ def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
     return dict(Counter(row.reason for row in rows).most_common())
 
 
-# Former names, which are released.
-facts = bridge_status_lines
-causes = reason_counts
+keep_former_names(__name__)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from bridge.model.text.times import rounded_duration_text
+from bridge.released import keep_former_names
 
 _UNITS = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 
@@ -47,9 +48,4 @@ def count_with_noun(number: int, noun: str) -> str:
     return f"{number:,} {noun}" + ("" if number == 1 else "s")
 
 
-# Former names, which are released.
-span = two_unit_duration
-short = short_duration
-until = relative_time
-exact = exact_time
-count = count_with_noun
+keep_former_names(__name__)

@@ -5,14 +5,14 @@ Times are seconds since the epoch, or None if not known. Texts are plain; the te
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from enum import StrEnum
 
 from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
-from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
 from bridge.model.versions.version_name import VersionName
+from bridge.released import keep_former_names
 from bridge.report.status.aliases import AliasSummary
 from bridge.report.status.marks import StoredNote
 
@@ -288,8 +288,6 @@ class Row:
         names = (self.name, *(service.name for service in self.services), self.reason)
         return " ".join(names).lower()
 
-    text = search_text  # released name
-
 
 @dataclass(frozen=True, slots=True)
 class ReasonCount:
@@ -376,63 +374,4 @@ class PageView:
     all_details: bool
 
 
-# --- released classes, which the page accepts but does not build ----------------------------------
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class ServiceLine:
-    """A service on the status page. Kept for compatibility; use ``ServiceDetails`` instead."""
-
-    name: str
-    state: State
-    reason: str
-    message: str
-    version: int | None
-    tasks: tuple[TaskCount, ...]
-    wanted: int | None
-    remedy: str = ""
-    phase: Phase | None = None
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class Lease:
-    """A lease on the status page. Kept for compatibility; use ``LeaseCondition`` instead."""
-
-    version: int
-    static: bool
-    role: str
-    user: str
-    ends: float | None
-    hard_end: float | None
-    custody_ends: float | None
-    next: str
-    next_at: float | None
-    because: str
-    serial: str = ""
-
-    @property
-    def condition(self) -> LeaseCondition:
-        """This lease converted to a ``LeaseCondition``, which is the class that the page shows."""
-        values = asdict(self)
-        return LeaseCondition(lease_ends=values.pop("ends"), **values)
-
-
-@dataclass(frozen=True, slots=True)
-class Dot:
-    """A service's name and state. Kept for compatibility; use ``ServiceCondition`` instead."""
-
-    name: str
-    state: State
-
-
-# Former names, which are released.
-Segment = TimelineSegment
-Lane = TimelineLane
-Tick = TimelineTick
-Details = SecretDetails
-Fact = StatusLine
-Standing = Attention
-Tone = Severity
-Bar = LifetimeBar
-Band = OverlapBand
-Cause = ReasonCount
+keep_former_names(__name__)

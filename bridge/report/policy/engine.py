@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
+from bridge.released import keep_former_names
 
 PROXY_SOCKET = "/run/engine/engine.sock"
 """Socket of the stack's proxy, in a volume that only the proxy and the bridge mount."""
@@ -108,7 +109,4 @@ def permitted_engine_calls_json() -> list[dict[str, Any]]:
     ]
 
 
-# Former names, which are released.
-rights_json = permitted_engine_calls_json
-haproxy = haproxy_config
-table = engine_calls_table
+keep_former_names(__name__)

@@ -12,6 +12,7 @@ from bridge import encode
 from bridge.errors import BridgeError, Exit
 from bridge.keys.durations import duration
 from bridge.model.vault.policy_rule import Rule
+from bridge.released import keep_former_names
 
 MAX_POLICY_BYTES = 1024 * 1024 - 4096
 """Vault's default limit for a string in a request and for a Raft entry, less room for a header."""
@@ -97,8 +98,6 @@ class VaultWrite:
             if not _equals_stored_value(key, value, stored.get(key))
         )
 
-    differing = differing_fields  # released name
-
 
 def _hcl_tokens(hcl: str) -> list[str]:
     """Split HCL into quoted strings and other characters, dropping comments and white space."""
@@ -122,6 +121,4 @@ def _equals_stored_value(key: str, wanted: str, stored: object) -> bool:
     return wanted == stored
 
 
-# Former names, which are released.
-NoPolicy = InexpressiblePolicy
-split = split_into_policies
+keep_former_names(__name__)

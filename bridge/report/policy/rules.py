@@ -10,6 +10,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
 from bridge.report.vault_status.requests import request_reader_rules, requester_rules
 from bridge.report.vault_status.rules import status_reader_rules, status_writer_rules
@@ -454,17 +455,4 @@ def login_role_write(
     return VaultWrite.of(login_role_path(vault), **_login_role_fields(desired, vault, kept))
 
 
-# Former names, which are released.
-policy_parts = bridge_token_policies
-login_role = login_role_path
-creds_rules = credential_issuing_rules
-custody_name = custody_policy_name
-pipeline_name = pipeline_policy_name
-own_rules = own_token_rules
-rules_for = source_rules
-rules_of = all_bridge_rules
-reader_name = reader_policy_name
-reader_parts = reader_policies
-requester_parts = requester_policies
-commands = setup_commands
-writes = setup_writes
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.model.configuration.settings import (
     vault_policy_and_role_name,
 )
 from bridge.model.vault.policy_rule import Rule
+from bridge.released import keep_former_names
 from bridge.report.policy.hcl import InexpressiblePolicy, VaultWrite
 from bridge.report.policy.rules import (
     credential_issuing_rules,
@@ -205,6 +206,4 @@ def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[
         yield "# to keep the existing names."
 
 
-# Former names, which are released.
-script = setup_script
-former_name = default_policy_name_advice
+keep_former_names(__name__)

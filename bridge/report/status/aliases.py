@@ -8,6 +8,7 @@ from typing import Any
 from bridge.decide.versions.aliases import services_restarted_by_deploy
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.version_name import VersionName
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -21,6 +22,7 @@ class AliasSummary:
         services: Names of the services whose spec names it, sorted.
         restarts: Names of the services that the next deploy restarts, by moving them from a
             versioned Docker secret back to the alias; sorted.
+        warning: A further remark for its line, which only other programs set.
     """
 
     name: str
@@ -29,6 +31,7 @@ class AliasSummary:
     services: tuple[str, ...]
     restarts: tuple[str, ...] = ()
     version_name: VersionName | None = None
+    warning: str | None = None
 
     @property
     def version_text(self) -> str:
@@ -40,8 +43,6 @@ class AliasSummary:
             return name.note or "a hand-made value"
         return str(name)
 
-    holds = version_text  # released name
-
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
         parts = [f"{self.name} holds {self.version_text}{users}"]
@@ -50,6 +51,8 @@ class AliasSummary:
             parts.append(
                 f"the next deploy that names it restarts {services} regardless of `rollout.windows`"
             )
+        if self.warning:
+            parts.append(self.warning)
         return "; ".join(parts)
 
 
@@ -99,6 +102,4 @@ def _alias_json(line: AliasSummary) -> dict[str, Any]:
     }
 
 
-# Former names, which are released.
-alias_lines = alias_summaries
-AliasLine = AliasSummary
+keep_former_names(__name__)

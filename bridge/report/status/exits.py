@@ -10,6 +10,7 @@ from bridge.errors import Exit
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
+from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.model.cycle.changes import Forecast
@@ -87,5 +88,4 @@ def _without_rolled_back_services(condition: Condition) -> Condition:
     return replace(condition, services=remaining, message="")
 
 
-# Former names, which are released.
-outcome = plan_for_exit_code
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds_or_none, timestamp
+from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +102,4 @@ def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> I
             yield StoredNote(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
 
 
-# Former names, which are released.
-Mark = StoredNote
-marks_of = stored_notes_of
+keep_former_names(__name__)

@@ -22,6 +22,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.model.vault.view import NOT_QUERIED
+from bridge.released import keep_former_names
 from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
 from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.messages import detail_lines
@@ -304,7 +305,4 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
     }
 
 
-# Former names, which are released.
-print_one = print_secret_details
-standing = version_state
-one_json = secret_details_json
+keep_former_names(__name__)

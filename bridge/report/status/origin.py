@@ -14,6 +14,7 @@ from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.snapshot import Snapshot
 from bridge.model.text.times import rounded_duration_text, timestamp
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 
 def leader_json(holder: LeaderLeaseHolder | None) -> dict[str, Any] | None:
@@ -134,9 +135,4 @@ def print_credential_expiry(expires: float | None, console: Console, now: float)
     console.print(Text(text, style="bold" if expires - now < CREDENTIAL_WARNING_SECONDS else ""))
 
 
-# Former names, which are released.
-print_unreachable = print_vault_unreachable
-credential_json = own_credential_expiry_json
-view_json = vault_data_origin_json
-print_view = print_snapshot_age
-print_credential = print_credential_expiry
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.released import keep_former_names
 
 _NO_BRIDGE_MESSAGE = "it waits for a bridge, and none runs"
 
@@ -121,5 +122,4 @@ def _with_pending_request(
     return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)
 
 
-# Former names, which are released.
-with_who_begins = plan_as_shown_by_status
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
+from bridge.released import keep_former_names
 from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.report.terminal.rows import (
@@ -439,8 +440,4 @@ def _reason_and_message_json(
     return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}
 
 
-# Former names, which are released.
-summary = plan_summary
-unverified = unchecked_values_sentence
-in_turn = concurrency_sentence
-in_waves = waves_sentence
+keep_former_names(__name__)

@@ -17,13 +17,13 @@ from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import rounded_duration_text, timestamp
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
+from bridge.released import keep_former_names
 from bridge.report.next_step import (
     next_step,
     step_for_unchecked_credential,
     without_lease_ids,
 )
 from bridge.report.status.messages import (
-    message_and_step_lines,
     overview_lines,
 )
 from bridge.report.terminal.rows import (
@@ -470,12 +470,4 @@ def first_expiry_sentence(conditions: Iterable[Condition], now: float) -> str:
     return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."
 
 
-# Former names, which are released.
-other_limits = max_ttl_and_custody_expiries
-words_of = message_and_step_lines
-tasks_of = task_count_text
-lease_words = lease_lines
-cause_of_step = why_next_lease_action_is_due
-state_of = state_cell
-age = age_text
-first_end = first_expiry_sentence
+keep_former_names(__name__)

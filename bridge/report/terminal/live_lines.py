@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from rich.cells import cell_len
 from rich.text import Text
 
+from bridge.released import keep_former_names
 from bridge.report.terminal.progress import LiveProgress, RollProgress
 from bridge.report.terminal.rows import DONE, FAILED, ROLLING, abbreviated_list, counted
 
@@ -114,5 +115,4 @@ def _duration(seconds: float) -> str:
     return f"{minutes // 60}h{minutes % 60:02}m"
 
 
-# Former names, which are released.
-name_width = name_column_width
+keep_former_names(__name__)

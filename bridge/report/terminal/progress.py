@@ -17,6 +17,7 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 
 
@@ -356,7 +357,4 @@ def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool =
     return " ".join([*sentences, next_step])
 
 
-# Former names, which are released.
-Roll = RollProgress
-follow = updated_progress
-left_over = unfinished_work_message
+keep_former_names(__name__)

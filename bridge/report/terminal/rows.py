@@ -18,6 +18,7 @@ from rich.text import Text
 
 from bridge import encode
 from bridge.model.reasons import State
+from bridge.released import keep_former_names
 
 # Colours that can be read on dark and on light backgrounds.
 # Yellow, cyan and green text is hard to read on white. So these colours are a background, below
@@ -200,8 +201,4 @@ _MAX_NAMES = 5
 """Maximum number of names in a sentence."""
 
 
-# Former names, which are released.
-Row = TerminalRow
-print_words = print_wrapped
-top_of = first_lines_that_fit
-few = abbreviated_list
+keep_former_names(__name__)

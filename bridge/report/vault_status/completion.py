@@ -17,7 +17,6 @@ from bridge.decide.versions.use import (
     has_service_run_version,
     may_be_in_crash_loop,
     version_ids_with_needed_value,
-    version_ids_with_same_value,
 )
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Condition, ServiceCondition
@@ -25,9 +24,11 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
+from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import Certificate, FormerValueState
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
@@ -316,8 +317,4 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)
 
 
-# Former names, which are released.
-complete_version = fully_rolled_out_version
-former_value = former_value_state
-value_before_since = state_of_value_before_rotation
-unretired = versions_not_yet_revocable
+keep_former_names(__name__)

@@ -16,6 +16,8 @@ from typing import Any, Literal, TypeVar
 
 from pydantic import TypeAdapter
 
+from bridge.released import keep_former_names
+
 HEARTBEAT = "bridge"
 INDEX = "index"
 SECRETS = "secrets/"
@@ -288,8 +290,6 @@ class HeartbeatDocument:
             return f" {key} " not in f" {self.outdated_names} "
         return ALL not in self.outdated and key not in self.outdated
 
-    vouches_for = confirms_up_to_date  # released name
-
 
 _T = TypeVar("_T")
 
@@ -319,9 +319,4 @@ def _pydantic_adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
 
 
-# Former names, which are released.
-parse = parse_status_document
-Row = SecretRow
-Page = RowPage
-Heartbeat = HeartbeatDocument
-packed = pack_as_string
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from math import inf
 from bridge.errors import Exit
 from bridge.model.reasons import NOT_CONFIGURED, UNREACHABLE, Reason, State
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import INDEX, SECRETS, RowPage, SecretRow
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import (
@@ -178,11 +179,4 @@ def row_exit_code(row: SecretRow) -> Exit:
     return Exit.DONE if is_well and not row.overdue else Exit.HELD
 
 
-# Former names, which are released.
-only_overdue = with_only_overdue_rows
-Listing = InstanceListing
-from_pages = listing_from_pages
-from_documents = listing_from_documents
-without_status = unreadable_listing
-exit_code = listings_exit_code
-code_of = row_exit_code
+keep_former_names(__name__)

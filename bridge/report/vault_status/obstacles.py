@@ -14,7 +14,6 @@ from bridge.decide.status.advice import advice_steps_for
 from bridge.decide.versions.choose import unparsed_object_holds
 from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.use import (
-    RECOVERY_PERIOD,
     recent_failures_on,
     repeatedly_failing_tasks,
     services_with_untried_files,
@@ -28,8 +27,10 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 
 
@@ -280,8 +281,4 @@ def _same_versions_used_by_other_secrets(
     return [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]
 
 
-# Former names, which are released.
-of_services = service_obstacles
-of_untried = obstacles_from_zero_replicas
-of_crash_loop = crash_loop_obstacles
-of_former = former_version_obstacles
+keep_former_names(__name__)

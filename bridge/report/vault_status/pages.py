@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
+from bridge.released import keep_former_names
 from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus
@@ -87,14 +88,6 @@ def row_for_instance_hold(hold: Hold) -> SecretRow:
     """Return the row of ``list`` for a hold of the whole instance. Its secret name is empty."""
     row = row_for_unresolved_name(condition_from_instance_hold(hold))
     return replace(row, summary=f"the whole instance is held ({hold.reason})")
-
-
-def paginate(rows: Sequence[SecretRow]) -> dict[str, RowPage]:
-    """Split the rows of ``list`` into documents, called pages, and return them by Vault path.
-
-    A checksum of the secret's name selects a row's page, so a changed row rewrites only one page.
-    """
-    return paginate_measured([measure_row(row) for row in rows])
 
 
 def measure_row(row: SecretRow) -> MeasuredRow:
@@ -183,5 +176,4 @@ def _version_creation_time(status: SecretStatus) -> str | None:
     return next((v.created for v in candidates if v and v.version == number), None)
 
 
-# Former names, which are released.
-unresolved_row = row_for_unresolved_name
+keep_former_names(__name__)

@@ -30,6 +30,7 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
+from bridge.released import keep_former_names
 from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
@@ -85,22 +86,6 @@ class StatusDocuments:
     documents: Mapping[str, Index | SecretStatus | RequestsStatus | None]
     annotations: Mapping[Source, str]
     pages: Mapping[str, RowPage] = field(default_factory=dict)
-
-
-def build_status_documents(
-    configured: Desired, world: World, plan: Plan, *, requests: RequestSettings | None = None
-) -> StatusDocuments:
-    """Return everything that the bridge should publish in Vault about its status after a cycle.
-
-    Args:
-        requests: The setting ``vault.requests``. If it is set, the advice in the documents shows
-            the ``vault`` command that writes a request.
-    """
-    desired = resolve_trees_and_labels(configured, world).desired
-    entries = _status_parts_by_secret(desired, world, plan, plan.conditions, requests)
-    return _assemble_documents(
-        desired, plan, entries, _requests_document(world, requests), annotates=True
-    )
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -757,6 +742,4 @@ def _vault_path(source: Source) -> str:
     return f"{source.mount}/{source.place}"
 
 
-# Former names, which are released.
-Projection = StatusDocuments
-project = build_status_documents
+keep_former_names(__name__)

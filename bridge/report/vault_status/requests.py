@@ -12,6 +12,7 @@ from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.vault.policy_rule import Rule
+from bridge.released import keep_former_names
 
 REQUESTS = "requests"
 
@@ -127,5 +128,4 @@ def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
     return tuple(rules)
 
 
-# Former names, which are released.
-reading_rules = request_reader_rules
+keep_former_names(__name__)

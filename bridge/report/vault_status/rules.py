@@ -5,6 +5,7 @@ from __future__ import annotations
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.policy_rule import Rule
+from bridge.released import keep_former_names
 from bridge.sources.kv.source import KvPath
 
 
@@ -77,6 +78,4 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
     return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}
 
 
-# Former names, which are released.
-bridge_rules = status_writer_rules
-reader_rules = status_reader_rules
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import parse_seconds, rounded_duration_text
+from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -169,8 +170,6 @@ class WaitGoal:
         if self.is_request:
             return f"the credential requested at {self.path}"
         return f"v{self.wanted.version} of {self.path}"
-
-    subject = awaited_text  # released name
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -656,12 +655,4 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
     return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)
 
 
-# Former names, which are released.
-changes_a_value = awaited_version_changes_any_secret
-Result = WaitResult
-Verdict = WaitVerdict
-Goal = WaitGoal
-Instance = InstanceDocuments
-judge = wait_verdicts
-judge_absence = absent_bridge_verdict
-judge_outdated = outdated_document_verdict
+keep_former_names(__name__)

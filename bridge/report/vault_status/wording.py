@@ -8,21 +8,15 @@ from dataclasses import replace
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.version_name import VersionName
+from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.unconfirmed_users import unconfirmed_users_warning
-from bridge.report.vault_status.advice import to_do as to_do  # noqa: PLC0414 - released here
 from bridge.report.vault_status.documents import SecretStatus
 from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
-    summary_with_message,
-)
-from bridge.report.vault_status.explanation import (
-    summary_with_parsed_cause as summary_with_parsed_cause,  # noqa: PLC0414 - released here
 )
 from bridge.report.vault_status.obstacles import (
     Obstacle,
-    obstacle_for_hand_made_alias,
-    obstacle_for_hand_made_in_use,
 )
 
 _FORMER = {
@@ -228,24 +222,4 @@ def _steps_for_operators_text(obstacles: Sequence[Obstacle]) -> str:
     return f"{ASK_OPERATORS} {'. Also '.join(steps)}" if steps else ""
 
 
-def hand_made_in_use_texts(hand_made: Sequence[str], services: Sequence[str]) -> tuple[str, str]:
-    """Return the status summary and the advice while hand-made Docker secrets are in use."""
-    obstacle = obstacle_for_hand_made_in_use(hand_made, services)
-    return obstacle.text, _steps_for_operators_text([obstacle])
-
-
-def hand_made_alias_texts(names: Sequence[str], condition: Condition) -> tuple[str, str]:
-    """Return the status summary and the advice for a hand-made secret with the name of an alias."""
-    obstacle = obstacle_for_hand_made_alias(names, condition)
-    return obstacle.text, _steps_for_operators_text([obstacle])
-
-
-# Former names, which are released.
-with_cause = summary_with_parsed_cause
-explained = summary_with_message
-failure = failure_summary
-summary = secret_summary
-overdue = overdue_suffix
-still_valid = valid_certificates_suffix
-left_behind = hand_made_in_use_texts
-not_an_alias = hand_made_alias_texts
+keep_former_names(__name__)

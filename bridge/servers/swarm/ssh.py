@@ -21,6 +21,7 @@ from urllib3 import HTTPConnectionPool
 from urllib3.connection import HTTPConnection
 
 from bridge.model.configuration.settings import SshAddress
+from bridge.released import keep_former_names
 
 CONNECT_TIMEOUT = 10
 """Timeout in seconds for connecting and for the ssh server's first answer."""
@@ -242,6 +243,4 @@ def diagnose_ssh_failure(code: int, stderr: str) -> SshFailed:
     return SshFailed(f"ssh: {last_line or f'exit code {code}'}", "try `ssh` to it by hand")
 
 
-# Former names, which are released.
-command = ssh_command
-failure = diagnose_ssh_failure
+keep_former_names(__name__)

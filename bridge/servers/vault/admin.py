@@ -15,9 +15,11 @@ from urllib.parse import quote
 import requests
 
 from bridge.errors import VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.documents import find_mount
 from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
@@ -115,8 +117,6 @@ class VaultAdminClient:
         api_path = f"{role}/secret-id-accessor/destroy"
         self.write(api_path, {"secret_id_accessor": secret_id.accessor})
 
-    end_secret_id = destroy_secret_id  # released name
-
 
 def _means_path_is_absent(error: HttpError, path: str) -> bool:
     if error.not_found:
@@ -142,5 +142,4 @@ def _admin_request_error(error: HttpError, path: str, capability: str) -> VaultR
     )
 
 
-# Former names, which are released.
-Admin = VaultAdminClient
+keep_former_names(__name__)

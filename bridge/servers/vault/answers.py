@@ -15,6 +15,7 @@ import requests
 
 from bridge.errors import DatabaseUnreachable, NotVault, VaultUnreachable
 from bridge.model.text.masking import mask_database_text, mask_statement
+from bridge.released import keep_former_names
 
 MAX_RETRY_AFTER = 60.0
 """Upper limit in seconds for ``Retry-After``."""
@@ -111,8 +112,6 @@ class HttpError(Exception):
             or bool(_NOT_READY.search(self.text))
         )
 
-    passes = is_transient  # released name
-
     @property
     def rate_limited(self) -> bool:
         """Whether a rate limit refused the request; a quota of leases is none."""
@@ -131,8 +130,6 @@ class HttpError(Exception):
         """Whether a standby has not reached ``X-Vault-Index`` yet; OpenBao says so with a 429."""
         silent = self.status == HTTPStatus.TOO_MANY_REQUESTS and not self.errors
         return self.body is not None and (silent or self.status == HTTPStatus.PRECONDITION_FAILED)
-
-    behind = is_standby_behind  # released name
 
 
 def _mask_sent_values(message: str, sent: Json) -> str:
@@ -238,6 +235,4 @@ _NO_CONNECTION = re.compile(
 )
 
 
-# Former names, which are released.
-without_statement = without_quoted_statement
-outage = outage_from_error
+keep_former_names(__name__)

@@ -22,6 +22,7 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import is_renewal
+from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault
@@ -161,8 +162,6 @@ class BackgroundWrites:
             replace(pending, finish=None) for pending in self._pending if not pending.result.done()
         ]
 
-    forget = drop_results  # released name
-
 
 def _conflicts_with_pending_write(pending: _PendingWrite, action: Action) -> bool:
     running = pending.action
@@ -181,5 +180,4 @@ def _conflicts_with_pending_write(pending: _PendingWrite, action: Action) -> boo
             return True
 
 
-# Former names, which are released.
-StillRunning = WriteStillRunning
+keep_former_names(__name__)

@@ -9,9 +9,11 @@ from dataclasses import replace
 from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.folders import FolderMetadataLister, PathLister
@@ -130,8 +132,6 @@ class Vault:
         other.set_cancellation(cancellation)
         return other
 
-    beside = for_thread  # released name
-
     def disconnect(self) -> None:
         """Close the connections; the next request opens new ones."""
         self._http.close()
@@ -139,8 +139,6 @@ class Vault:
     def set_cancellation(self, cancellation: Cancellation) -> None:
         """Replace the cancellation that interrupts requests; a session may outlive its user."""
         self._http.cancellation = cancellation
-
-    heed = set_cancellation  # released name
 
     def take_rate_limited(self) -> list[str]:
         """Return and clear the API paths that were rate-limited in any session."""
@@ -171,14 +169,10 @@ class Vault:
         if self._login.is_renewal_due():
             self._session.run_cancellable(self._login.renew_if_due)
 
-    keep = renew_token_if_due  # released name
-
     @property
     def has_fresh_token(self) -> bool:
         """Whether a token exists and needs no renewal, so ``ensure_fresh_token`` does nothing."""
         return bool(self._login.current_token) and not self._login.is_renewal_due()
-
-    is_warm = has_fresh_token  # released name
 
     def ensure_fresh_token(self) -> None:
         """Log in, or renew the token if that is due. Any thread may call this; it may block."""
@@ -187,21 +181,15 @@ class Vault:
         else:
             self._login.token()
 
-    warm_up = ensure_fresh_token  # released name
-
     @property
     def seconds_until_renewal(self) -> float | None:
         """Seconds until the next call of ``keep`` is due; None if none is needed."""
         return self._login.seconds_until_renewal
 
-    pause = seconds_until_renewal  # released name
-
     @property
     def login_count(self) -> int:
         """Number of logins so far; a fresh token may have more rights than the last one."""
         return self._login.count
-
-    logins = login_count  # released name
 
     @property
     def role(self) -> str:
@@ -228,26 +216,18 @@ class Vault:
         file = "" if self._settings.auth.client_certificate else self._settings.cert_file
         return read_certificate_end(file) if file else None
 
-    credential_end = credential_expiry  # released name
-
     @property
     def is_token_at_max_ttl(self) -> bool:
         """Whether a renewal of the token in a file was cut short."""
         return self._login.is_token_at_max_ttl
 
-    is_token_ending = is_token_at_max_ttl  # released name
-
     def token_expiry(self) -> TokenExpiry | None:
         """Return the end of the token in a file, also if an agent seems to replace it."""
         return self._session.run_cancellable(self._login.token_expiry)
 
-    token_end = token_expiry  # released name
-
     def may_lookup_self(self) -> bool:
         """Return whether ``lookup-self`` is allowed. If not, the token may also be dead."""
         return self._session.run_cancellable(self._login.may_lookup_self)
-
-    may_look_at_itself = may_lookup_self  # released name
 
     def read(self, source: Source, place: str, *, patient: bool = True) -> Json:
         """Return the ``data`` of an API path, for kinds of sources without a reader of their own.
@@ -316,3 +296,6 @@ def _new_login(
     http = Http(settings, limit)
     http.cancellation = http.cancellation.for_background_thread()
     return limit, Login(http, settings.auth, clock, token, tokenless=tokenless)
+
+
+keep_former_names(__name__)

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from bridge.errors import LoginRefused
+from bridge.model.configuration.auth import Auth
 from bridge.model.configuration.auth.method import SecretIdFile
-from bridge.model.configuration.settings import AppRole, Auth, CertLogin, JwtLogin
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.servers.vault.http import Http, Json
 from bridge.servers.vault.wrapping import unwrap_secret_id
 
 Files = tuple[bytes, ...]
 """The contents of a method's files, which identify a credential."""
-
-Method = AppRole | JwtLogin | CertLogin  # offered by earlier releases; see `AuthMethod.logs_in`
 
 
 def decode_and_strip(content: bytes) -> str:
@@ -45,8 +44,6 @@ class LoginCredential:
     def file_paths(self) -> tuple[str, ...]:
         """The paths of the credential files."""
         return self._auth.files
-
-    names = file_paths  # released name
 
     @property
     def secret_id(self) -> str:
@@ -88,8 +85,6 @@ class LoginCredential:
                 return LoginRefused(f"{name or 'the given text'} {problem}")
         return LoginRefused("the credential's files are just being written")
 
-    unreadable = unreadable_file_error  # released name
-
     def _why_content_is_no_credential(self, name: str, content: bytes) -> str:
         """Return why a file's content cannot be a credential, without quoting any of it."""
         text = decode_and_strip(content)
@@ -124,6 +119,4 @@ class LoginCredential:
         return self.secret_id
 
 
-# Former names, which are released.
-text_of = decode_and_strip
-Credential = LoginCredential
+keep_former_names(__name__)

@@ -13,6 +13,7 @@ from urllib.parse import quote
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.vault.folder import Folder
+from bridge.released import keep_former_names
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.listing import list_folder
 from bridge.servers.vault.session import Session, data_of, error_for_response
@@ -194,9 +195,4 @@ def _parse_stored_document(metadata: Json, data: Json | None = None) -> StoredDo
     return StoredDocument(int(metadata["version"]), created, lifetime, data)
 
 
-# Former names, which are released.
-mount_of = mount_and_engine_type_of
-TooManyStrings = JsonLimitExceeded
-Documents = KvDocumentStore
-WrittenMeanwhile = CheckAndSetFailed
-Stored = StoredDocument
+keep_former_names(__name__)

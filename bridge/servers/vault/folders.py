@@ -19,6 +19,7 @@ from bridge.model.reasons import Reason
 from bridge.model.vault.folder import CachedResponse, Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix
+from bridge.released import keep_former_names
 from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.listing import list_folder, scan_folder
@@ -217,8 +218,6 @@ class PathLister:
             paths += (f"{folder}{name}" for name in names if not name.endswith("/"))
         return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
 
-    below = list_paths  # released name
-
     def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
         api_path = f"{prefix.mount}/metadata/{prefix.place}"
         message = f"there is no path below {prefix} in Vault"
@@ -230,6 +229,4 @@ class PathLister:
         )
 
 
-# Former names, which are released.
-Folders = FolderMetadataLister
-Lists = PathLister
+keep_former_names(__name__)

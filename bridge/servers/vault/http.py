@@ -34,6 +34,7 @@ from hvac.utils import remove_nones
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.throttle import PAUSE, Throttle
+from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, RequestOutcome
 from bridge.servers.vault.answers import (
@@ -157,8 +158,6 @@ class RateLimit:
             return max(0.0, slot - now - URGENT_HEAD_START_SECONDS)
         return slot - now
 
-    turn = reserve_slot  # released name
-
     def reserve_window_slot(self) -> float:
         """Count a request whose turn has come; return the seconds until ``max_rps`` allows it."""
         with self._lock:
@@ -170,8 +169,6 @@ class RateLimit:
                 send_at = sent.popleft() + self._window
             sent.append(send_at)
         return send_at - now
-
-    room_in_window = reserve_window_slot  # released name
 
     def slow_down(self, api_path: str, retry_after: float) -> bool:
         """Delay the next slots after a 429; return whether to repeat the request."""
@@ -191,8 +188,6 @@ class RateLimit:
     def record_not_rate_limited(self, api_path: str) -> None:
         """Record that a request has met no rate limit."""
         self._refused_since.pop(_mount_of(api_path), None)
-
-    record_admitted = record_not_rate_limited  # released name
 
 
 def _mount_of(api_path: str) -> str:
@@ -320,8 +315,6 @@ class Http:
         except HttpError:
             return False
         return True
-
-    replaces_tokens = does_proxy_replace_tokens  # released name
 
     def request(
         self,
@@ -479,3 +472,6 @@ def _json_or_none(answer: requests.Response) -> Any:
 # Former names, which are released.
 without_statement = without_quoted_statement
 Api = HvacAdapter
+
+
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from bridge import encode
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing_mount_error
@@ -134,8 +135,6 @@ class KvClient:
             hint=f"run `vault kv enable-versioning {encode.shell(f'{path.mount}/')}`",
         )
 
-    unversioned = error_if_not_kv2  # released name
-
     def _suggest_path(self, path: Source) -> str:
         """Return a hint naming an existing path that was probably meant; empty if none exists."""
         for mount, shorter in _possible_path_corrections(path):
@@ -174,5 +173,4 @@ def _possible_path_corrections(path: Source) -> Iterator[tuple[str, str]]:
                 yield mount, candidate
 
 
-# Former names, which are released.
-Kv = KvClient
+keep_former_names(__name__)

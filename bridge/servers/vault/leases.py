@@ -20,6 +20,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.servers.vault.http import (
     PROXY_REPLACES_TOKENS_HINT,
     STANDBY_RETRY_PAUSES,
@@ -162,8 +163,6 @@ class Leases:
         if accessor not in self.held:
             with suppress(VaultError):
                 self.revoke_token(accessor)
-
-    let_go = revoke_token_unless_held  # released name
 
     def discard(self, lease: str, accessor: str) -> bool:
         """Revoke a new credential that cannot be used; return whether its lease is seen to be gone.
@@ -402,3 +401,6 @@ def _hint_for_refused_custody_token(error: HttpError) -> str:
 refused_statement = database_error_in_answer
 VAULTS_OWN_MAX = VAULT_DEFAULT_MAX_TTL
 Issued = IssuedCredential
+
+
+keep_former_names(__name__)

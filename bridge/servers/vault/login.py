@@ -20,8 +20,11 @@ from urllib.parse import quote
 import requests
 
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
-from bridge.model.configuration.settings import AppRole, Auth, JwtLogin
+from bridge.model.configuration.auth import Auth
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.text.times import parse_nanoseconds
+from bridge.released import keep_former_names
 from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
@@ -201,8 +204,6 @@ class Login:
         token = self._token
         return token.text if token else ""
 
-    known = current_token  # released name
-
     def forget(self, dead_token: str = "") -> None:
         """Forget the token; the next call logs in.
 
@@ -246,8 +247,6 @@ class Login:
             return False
         return not self._auth.logs_in or self.seconds_until_renewal == 0.0
 
-    is_due = is_renewal_due  # released name
-
     def renew_if_due(self) -> None:
         """Renew or replace the token if that is due; errors are not reported.
 
@@ -255,8 +254,6 @@ class Login:
         """
         with self._lock:
             self._renew_or_replace_token()
-
-    keep = renew_if_due  # released name
 
     def _renew_or_replace_token(self) -> None:
         token, now = self._token, self._clock()
@@ -292,8 +289,6 @@ class Login:
             return None
         due = token.renew_at if token.renewable else token.replace_at
         return max(0.0, max(due, self._next_try) - self._clock())
-
-    pause = seconds_until_renewal  # released name
 
     def record_request_granted(self, token: str, request: str) -> None:
         """Record that Vault has not denied a request."""
@@ -333,8 +328,6 @@ class Login:
                 return False
             return not self._why_relogin_is_unsafe()  # only a login can tell, if one can be spared
 
-    is_dead = is_token_invalid  # released name
-
     def may_lookup_self(self) -> bool:
         """Return whether the token may use ``lookup-self``. Raises ``VaultUnreachable``."""
         with self._lock:
@@ -343,8 +336,6 @@ class Login:
             except HttpError as error:
                 return not error.forbidden
             return True
-
-    may_look_at_itself = may_lookup_self  # released name
 
     def record_lookup_forbidden(self) -> None:
         """Record that even a new token is denied ``lookup-self``: a 403 there proves nothing.
@@ -367,8 +358,6 @@ class Login:
                 everywhere=False,
             )
         self._lookup_forbidden = True
-
-    take_as_alive = record_lookup_forbidden  # released name
 
     def replace_token_if_denials_persist(self, token: str, request: str) -> bool:
         """Log in again if a request has been denied for a while; return whether the token is new.
@@ -462,8 +451,6 @@ class Login:
             self._known_end = self._token_files, end
         return at
 
-    credential_end = credential_expiry  # released name
-
     def _past_end(self, files: Files) -> LoginEnd | None:
         """Return the expiry of the credential in ``files``, if it is known and has passed."""
         end = read_login_end(self._auth)
@@ -527,8 +514,6 @@ class Login:
         with self._lock:
             self._raise_if_login_must_wait(files)
             return self._log_in_and_get_auth_block(files)
-
-    another = log_in_for_extra_token  # released name
 
     # --- renewal and login -----------------------------------------------------------------------
 
@@ -729,5 +714,4 @@ class Login:
             )
 
 
-# Former names, which are released.
-login_place = login_path
+keep_former_names(__name__)

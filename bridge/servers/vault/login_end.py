@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bridge.errors import PARSE_ERRORS
-from bridge.model.configuration.settings import Auth
+from bridge.model.configuration.auth import Auth
 from bridge.model.text.times import timestamp
 from bridge.runtime.text_files import decode, read_bytes
 

@@ -10,6 +10,7 @@ from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.http import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, error_for_response
@@ -80,8 +81,6 @@ class Roles:
             self.effective_ttls(mount, f"{folder}/{name}", retry=patient), role, data
         )
 
-    capped = capped_ttls  # released name
-
     def find(self, role: Source, api_path: str, *, patient: bool) -> Json | None:
         """Read a role at an API path; None if the engine keeps no roles there."""
         try:
@@ -109,8 +108,6 @@ class Roles:
         paths = ((answer or {}).get("openapi") or {}).get("paths") or {}
         methods = {str(key).upper() for operations in paths.values() for key in operations}
         return frozenset(methods & {"GET", "POST"})
-
-    methods = issuing_http_methods  # released name
 
     def max_lease_ttl(self, mount: str, below: str) -> float:
         """Read a mount's effective maximum lease TTL, also on OpenBao; 0 if that is not granted."""
@@ -145,8 +142,6 @@ class Roles:
             self._mounts[path] = _ttls_from_mount_tuning(data_of(answer)["config"])
         return self._mounts.get(path, RoleDocument(0.0, 0.0))
 
-    mount = mount_ttls  # released name
-
 
 def _ttls_from_mount_tuning(tuning: Json) -> RoleDocument:
     return RoleDocument(float(tuning["default_lease_ttl"]), float(tuning["max_lease_ttl"]))
@@ -167,3 +162,6 @@ def _role_ttls_capped_by_mount(mount: RoleDocument, role: Source, data: Json) ->
 def _is_unknown_api_path(error: HttpError) -> bool:
     markers = ("unsupported path", "no handler for route")
     return error.not_found and any(marker in error.text for marker in markers)
+
+
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Folder
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
 from bridge.servers.vault.login import Login
 
@@ -118,8 +119,6 @@ class Session:
     def run_cancellable(self, call: Callable[[], _T]) -> _T:
         """Run a blocking call of the login so that it can be cancelled like a request."""
         return self.http.cancellation.run(call)
-
-    aside = run_cancellable  # released name
 
     def _call_with_token(self, call: Callable[..., Any], request: str) -> Any:
         try:
@@ -275,8 +274,4 @@ def _should_stop_retrying(state: RetryCallState) -> bool:
     )
 
 
-# Former names, which are released.
-missing = missing_mount_error
-remedy = refusal_remedy
-updating = translating_post_errors
-refusal = error_for_response
+keep_former_names(__name__)

@@ -17,6 +17,7 @@ from bridge.model.text.statements import may_revocation_leave_user, statements_a
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
     TERMINATE_CONNECTIONS_SQL,
@@ -233,6 +234,4 @@ def _why_role_ttls_are_too_short(
     return None
 
 
-# Former names, which are released.
-check_revocation = check_revocation_statements
-check_role = check_role_ttls
+keep_former_names(__name__)

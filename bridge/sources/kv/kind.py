@@ -15,10 +15,11 @@ from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
+from bridge.released import keep_former_names
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
-from bridge.sources.kv.metadata import parse_kv_metadata as parse_kv_metadata  # noqa: PLC0414 - released
+from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
 
@@ -318,6 +319,4 @@ def _check_tree_size_and_permissions(
         yield from check_permission_to_read_values(vault, first, read, where)
 
 
-# Former names, which are released.
-read_document = parse_kv_metadata
-check_read = check_permission_to_read_values
+keep_former_names(__name__)

@@ -18,6 +18,7 @@ from bridge.model.stored.user_location import UserLocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import check_role_ttls
 from bridge.sources.database.statements import (
@@ -185,5 +186,4 @@ def _check_for_fields_split_across_secrets(
             yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)
 
 
-# Former names, which are released.
-AnyEngine = GenericLeasingKind
+keep_former_names(__name__)

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 
 _ENDPOINTS_FOLLOWED_BY_ROLE = ("creds", "sts")
 
@@ -113,5 +114,4 @@ def digest_of_request_parameters(data: Mapping[str, Any]) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16] if data else ""
 
 
-# Former names, which are released.
-digest_of = digest_of_request_parameters
+keep_former_names(__name__)

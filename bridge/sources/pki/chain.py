@@ -12,6 +12,8 @@ from urllib.parse import urlsplit
 from cryptography import x509
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from bridge.released import keep_former_names
+
 Certificate = x509.Certificate
 
 _REVOCATION_URL_PATH = re.compile(
@@ -140,12 +142,4 @@ def _matches_name_constraint(text: str, tree: x509.GeneralName) -> bool:
     return host == domain or host.endswith(f".{domain}")
 
 
-# Former names, which are released.
-forbidden_name = name_forbidden_by_constraints
-read = parse_certificate
-read_all = parse_certificate_bundle
-longest_lived_path = longest_lived_path_to_root
-revocation_mounts = mounts_in_crl_and_ocsp_urls
-name = subject_name
-starts = not_before
-ends = not_after
+keep_former_names(__name__)

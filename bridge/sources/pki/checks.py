@@ -18,6 +18,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
+from bridge.released import keep_former_names
 from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, rounded_up_duration
 from bridge.sources.pki import keystore, names, requests
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PkiRole
@@ -179,12 +180,4 @@ def check_certificate_lifetime(
             )
 
 
-# Former names, which are released.
-check_validity = check_new_certificate_would_be_valid
-check_key_pairs = check_private_key_has_certificate
-check_lifetime = check_certificate_lifetime
-check_older_policy = check_for_outdated_policy
-check_passwords = check_keystore_passwords
-check_abilities = check_role_supports_request
-clock_difference = clock_skew_message
-life_of = certificate_lifetime
+keep_former_names(__name__)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import IssuerDocument
+from bridge.released import keep_former_names
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, PkiRole
@@ -156,5 +157,4 @@ def _why_issuer_cannot_sign(
     return ""
 
 
-# Former names, which are released.
-look = read_issuer_with_chain
+keep_former_names(__name__)

@@ -15,6 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import IssuerDocument
 from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
+from bridge.released import keep_former_names
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.checks import clock_skew_message
@@ -89,5 +90,4 @@ def _with_labels_and_keystores(
     return replace(credential, labels=labels, files=files)
 
 
-# Former names, which are released.
-prepare = prepare_certificate_issuing
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
+from bridge.released import keep_former_names
 from bridge.runtime.text_files import MIB, read_text
 
 
@@ -56,6 +57,4 @@ def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) ->
     )
 
 
-# Former names, which are released.
-passwords_of = read_keystore_passwords
-pack = pack_keystore
+keep_former_names(__name__)

@@ -21,6 +21,7 @@ from bridge.model.stored.leased import Leased
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
+from bridge.released import keep_former_names
 from bridge.sources.checks import check_capabilities
 from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
 from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
@@ -222,7 +223,4 @@ def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
     )
 
 
-# Former names, which are released.
-check_key_pairs = check_private_key_has_certificate
-check_lifetime = check_certificate_lifetime
-check_abilities = check_role_supports_request
+keep_former_names(__name__)

@@ -9,6 +9,7 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_network
 from typing import Any
 
+from bridge.released import keep_former_names
 from bridge.sources.pki.source import PkiRole
 
 Role = Mapping[str, Any]
@@ -159,6 +160,4 @@ def _messages_for_refused_uri_sans(source: PkiRole, role: Role) -> Iterator[str]
             yield f"{source} does not allow {uri}: add it to its `allowed_uri_sans`"
 
 
-# Former names, which are released.
-depends_on_the_login = allowed_names_depend_on_requester
-refusals = messages_for_refused_names
+keep_former_names(__name__)

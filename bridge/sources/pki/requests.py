@@ -14,6 +14,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
 from bridge.model.text.times import exact_timestamp, parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
+from bridge.released import keep_former_names
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
 
@@ -78,14 +79,6 @@ def read_signing_issuer(vault: Vault, source: PkiRole, *, patient: bool = True) 
     role = read_pki_role(vault, source, patient=patient)
     reference = source.issuer_ref or role["issuer_ref"] or "default"
     return issuer.read_issuer_with_chain(vault, source, reference, patient=patient)
-
-
-def parse_issuer_pem(pem: str) -> IssuerDocument:
-    """Parse a PEM issuer, ignoring its chain. Raises ``ValueError`` if it is invalid."""
-    from bridge.sources.pki import chain  # noqa: PLC0415 - as above
-
-    certificate = chain.parse_certificate(pem)
-    return IssuerDocument(chain.fingerprint(certificate), chain.not_after(certificate))
 
 
 def current_vault_time(vault: Vault) -> str:
@@ -179,12 +172,4 @@ def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")
 
 
-# Former names, which are released.
-role_of = read_pki_role
-limits_of = effective_certificate_ttls
-issuer_of = read_signing_issuer
-read_issuer = parse_issuer_pem
-allows_parameters = policy_allows_request_parameters
-vaults_time = current_vault_time
-clock_ahead = vault_clock_ahead_by
-not_granted = policy_refusal_message
+keep_former_names(__name__)

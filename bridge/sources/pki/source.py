@@ -18,6 +18,7 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.source import Identity, Source, StoredLease, StoredVersion
+from bridge.released import keep_former_names
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
@@ -162,8 +163,6 @@ class PkiRole(Source):
             "name a new issuer in `issuer_ref`" if self.issuer_ref else "give the role a new issuer"
         )
 
-    another_issuer = replace_issuer_remedy  # released name
-
     def inferred(
         self, mirrors: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
@@ -220,3 +219,6 @@ class PkiRole(Source):
         """Describe a certificate that became invalid without the bridge revoking it."""
         del leased
         return f"the certificate of {docker_name} was revoked in Vault, or expired"
+
+
+keep_former_names(__name__)

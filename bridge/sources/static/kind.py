@@ -11,7 +11,8 @@ from pydantic import Field
 from bridge.decide.credentials.shared_user import hold_for_static_roles_of_one_user
 from bridge.errors import Exit, VaultError, VaultUnreachable
 from bridge.keys.base import Model
-from bridge.keys.values import Role, VaultPath, strip_outer_slashes
+from bridge.keys.locations import strip_outer_slashes
+from bridge.keys.values import Role, VaultPath
 from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
@@ -22,6 +23,7 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
 from bridge.model.versions.labels import ROLE
 from bridge.model.versions.source import Identity, Source
+from bridge.released import keep_former_names
 from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
     TERMINATE_CONNECTIONS_SQL,
@@ -290,5 +292,4 @@ def _check_rotation_schedules(
         yield Finding(Level.WARNING, where, message)
 
 
-# Former names, which are released.
-check_static = check_static_roles
+keep_former_names(__name__)

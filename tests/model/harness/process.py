@@ -16,9 +16,10 @@ from bridge.leader.lease import LeaderLease, Leadership
 from bridge.loop.outage import LastSwarmRead, OutageLeaseRenewer
 from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Verification, VerificationResult
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World

@@ -6,13 +6,14 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import (
     HEARTBEAT_INTERVAL,
     INDEX,
     SECRETS,
     HeartbeatDocument,
 )
-from bridge.report.vault_status.projection import StatusDocumentBuilder, build_status_documents
+from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.report.vault_status.verdict import (
     EXIT_CODES,
     InstanceDocuments,

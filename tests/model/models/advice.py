@@ -6,7 +6,8 @@ import re
 import shlex
 
 from bridge.model.cycle.conditions import Condition
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.pending import plan_as_shown_by_status
 from tests.model.harness.runs import step

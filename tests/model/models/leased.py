@@ -25,7 +25,8 @@ from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.leased import custody_token_metadata
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.operate.requests import NoSuchSecret, Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import NoSuchSecret, Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath

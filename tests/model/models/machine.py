@@ -20,7 +20,8 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.stored.marks import FAILURE_CAUSES
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import FAILING, HOLDS_DRIFT, LATE_ANSWERS, SETTLE

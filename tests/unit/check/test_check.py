@@ -12,13 +12,13 @@ from bridge.check import check
 from bridge.check.swarm import _require_manager, check_label_requests
 from bridge.check.vault import check_vault, token_role_faults
 from bridge.errors import Exit, SwarmUnreachable
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import KvLease, Rollout
 from bridge.model.configuration.settings import (
     Custody,
     DockerSettings,
     HttpSettings,
     Settings,
-    TokenFile,
     VaultSettings,
 )
 from bridge.model.cycle.conditions import Hold

@@ -7,7 +7,8 @@ from typing import cast
 import pytest
 
 from bridge.check.folder_lists import check_folder_polling, check_poll_period
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.folder import UnbatchedReason
 from bridge.observe.vault.read import read_vault_view

@@ -11,7 +11,8 @@ from click.testing import CliRunner, Result
 from bridge.cli import cli
 from bridge.cli.shared import Options
 from bridge.config import Configuration
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
@@ -20,7 +21,8 @@ from bridge.model.stored.requests import WaitUntil
 from bridge.operate import follow as follow_wish
 from bridge.operate import requests
 from bridge.operate.follow import RequestTimedOut
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
 from tests.support.builders import desired_of, generation_secret, leased

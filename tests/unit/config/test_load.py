@@ -16,6 +16,10 @@ from bridge.config.rules import cross_key_errors
 from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError
 from bridge.keys.values import Duration, Mode
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import (
     Content,
     Decode,
@@ -27,7 +31,6 @@ from bridge.model.configuration.desired import (
     TrailingNewline,
 )
 from bridge.model.configuration.notification import Receiver, Topic
-from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
 from bridge.sources.kv.source import KvPath
 from tests.unit.config.samples import BASE, CANARY, ROOT, Read
 

@@ -10,7 +10,8 @@ import yaml
 
 from bridge.config import Configuration, load
 from bridge.errors import ConfigError
-from bridge.model.configuration.settings import AppRole, TokenFile
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.window import Window
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath

@@ -15,7 +15,7 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.operate.requests import Operator
-from bridge.report.vault_status.projection import build_status_documents
+from bridge.released.vault_status import build_status_documents
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of

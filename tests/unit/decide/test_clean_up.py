@@ -14,7 +14,8 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.copies import LabelCopy, removed_versions, write_label_copy
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole

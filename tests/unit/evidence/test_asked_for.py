@@ -16,7 +16,7 @@ from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.requests import Approval, OperatorRequest, Pause, RequestCommand
 from bridge.report.policy.rules import policy_hcl
 from bridge.runtime.processes import this_account
-from bridge.sources.kv.kind import parse_kv_metadata
+from bridge.sources.kv.metadata import parse_kv_metadata
 from tests.support.builders import (
     desired_of,
     document,

@@ -10,11 +10,11 @@ import pytest
 
 from bridge.check.outputs import check_audit
 from bridge.errors import VaultRefused, VaultUnreachable
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import (
     AuditSettings,
     DockerSettings,
     Settings,
-    TokenFile,
     TransitKey,
     VaultSettings,
 )

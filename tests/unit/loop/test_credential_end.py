@@ -11,11 +11,11 @@ from bridge.config import Configuration
 from bridge.errors import VaultUnreachable
 from bridge.loop import controller
 from bridge.loop.controller import Loop
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import (
     DockerSettings,
     HttpSettings,
     Settings,
-    TokenFile,
     VaultSettings,
 )
 from bridge.model.cycle.plan import CycleReport

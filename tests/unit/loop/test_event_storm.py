@@ -15,7 +15,8 @@ from bridge.decide.next_cycle.cadence import EVENT_BURST_ALLOWANCE, EVENT_CYCLE_
 from bridge.loop import controller
 from bridge.loop.controller import Loop
 from bridge.loop.reconcile import CycleResult
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.runtime import logs
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

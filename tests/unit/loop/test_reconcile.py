@@ -19,11 +19,11 @@ from bridge.evidence.chain import EvidenceLine, verify
 from bridge.leader.lease import LeaderLease
 from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import (
     AuditSettings,
     DockerSettings,
     Settings,
-    TokenFile,
     VaultSettings,
 )
 from bridge.model.cycle.actions import CreateSecret

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.runtime.clock import Clock
 from bridge.sources.kv.source import KvPath

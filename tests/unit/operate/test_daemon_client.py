@@ -15,7 +15,8 @@ from bridge.config import Configuration
 from bridge.health import endpoint
 from bridge.health.endpoint import serving_queries
 from bridge.loop.controller import Loop
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import Health

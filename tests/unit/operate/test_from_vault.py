@@ -14,7 +14,7 @@ from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.operate.from_vault import OperatorForVaultRequests, RequestOrigin
-from bridge.operate.requests import RequestRefused
+from bridge.operate.refusal import RequestRefused
 from bridge.report.status.requests import request_lines
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import NOW, desired_of, generation_secret, leased, leased_world

@@ -31,7 +31,8 @@ from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate import follow as follow_module
 from bridge.operate.follow import RequestTimedOut, wait_for_request
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from tests.support.builders import PATH_CREATED, desired_of, leased, secret_of
 from tests.support.fakes import Clock, FakeSwarm

@@ -14,6 +14,7 @@ from bridge.cli.wait.follow import closing_lines
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status import inventory, inventory_output, pages
 from bridge.report.vault_status.advice import RequestPath, to_do
 from bridge.report.vault_status.documents import (
@@ -24,7 +25,6 @@ from bridge.report.vault_status.documents import (
     pack_as_string,
     parse_status_document,
 )
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (

@@ -9,9 +9,9 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.next_read import with_time_of_next_vault_read
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,

@@ -8,7 +8,8 @@ import pytest
 
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.report.remedies import remedy, remedy_of
+from bridge.released.remedies import remedy_of
+from bridge.report.remedies import remedy
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.kinds import KINDS
 

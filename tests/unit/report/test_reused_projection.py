@@ -15,7 +15,8 @@ from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.report.vault_status.projection import StatusDocumentBuilder, build_status_documents
+from bridge.released.vault_status import build_status_documents
+from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -11,12 +11,12 @@ from rich.console import Console
 
 from bridge.cli.wait.follow import closing_lines, last_revocable_value_texts
 from bridge.model.stored.requests import RotationRequest
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.inventory import RUNNING, InstanceListing
 from bridge.report.vault_status.inventory_output import csv_of, print_listings
 from bridge.report.vault_status.numbering import VaultNumbering
 from bridge.report.vault_status.pages import row_of
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from tests.support.builders import (
     NOW,

@@ -18,8 +18,8 @@ from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.versions.labels import REPLACES, SAME_BYTES
 from bridge.model.versions.version_name import display_name_of_version
 from bridge.operate.requests import Operator
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import SecretStatus, parse_status_document
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict
 from tests.support.builders import PATH, document, secret_of, service_of, world_of
 from tests.unit.decide.aliases.stack import Stack

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import HeartbeatDocument, Index
-from bridge.report.vault_status.projection import build_status_documents
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.support.builders import (
     NOW,

@@ -11,7 +11,8 @@ from threading import Thread
 import pytest
 
 from bridge.errors import BridgeError
-from bridge.model.configuration.settings import DockerSettings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.runtime.counters import ENGINE, VAULT, Counters, RequestOutcome
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault.http import Answer, Http, RateLimit

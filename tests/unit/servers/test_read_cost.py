@@ -10,7 +10,8 @@ from pathlib import Path
 
 import hvac
 
-from bridge.model.configuration.settings import TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.runtime.cancellation import Cancellation
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath

@@ -12,8 +12,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bridge.config import Configuration, load
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import Format
-from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
+from bridge.released.first_files import stack_with_status_service
 from bridge.setup.first_config import (
     PROXY_ADDRESS,
     Answers,
@@ -28,7 +32,7 @@ from bridge.setup.stack import (
     stack_text,
 )
 from bridge.sidecar.guarding import stack_with_guard
-from bridge.sidecar.publishing import PORT, stack_with_status_service
+from bridge.sidecar.publishing import PORT
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 

@@ -12,7 +12,7 @@ from bridge.cli import cli
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import FileFields
-from bridge.setup.from_compose import secrets_of
+from bridge.released.first_files import secrets_of
 
 COMPOSE = """\
 services:

@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
+from bridge.released.issuers import parse_issuer_pem
 from bridge.sources.pki import chain, keystore, requests
-from bridge.sources.pki.requests import parse_issuer_pem
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
 

@@ -24,6 +24,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import PAUSED
+from bridge.released import keep_former_names
 
 
 def admit_changes(
@@ -144,5 +145,4 @@ def _first_gate_hold_for_each_change(case: AdmissionInput) -> Iterator[Hold]:
                 break
 
 
-# Former names, which are released.
-admit = admit_changes
+keep_former_names(__name__)

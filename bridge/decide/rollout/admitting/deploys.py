@@ -30,6 +30,7 @@ from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
+from bridge.released import keep_former_names
 
 
 def coordinate_alias_switch(
@@ -232,5 +233,4 @@ def _services_blocking_alias_switch(
     return services_with_untried_files(binding.wanted, binding.target.secret, rollout.context.swarm)
 
 
-# Former names, which are released.
-gather_for_switch = coordinate_alias_switch
+keep_former_names(__name__)

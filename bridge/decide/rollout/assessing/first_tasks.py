@@ -124,7 +124,7 @@ def _describe_job_failure(rollout: ServiceRollout, version: SecretVersion) -> st
     history, having = rollout.history, [version.id]
     if not any(
         history.tasks_with_outcome(
-            CRASH_OUTCOMES, after=parse_seconds(version.failed), having=having
+            CRASH_OUTCOMES, after=parse_seconds(version.failure_cleared_at), having=having
         )
     ):
         return None

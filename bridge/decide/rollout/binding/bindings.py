@@ -45,6 +45,7 @@ from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
+from bridge.released import keep_former_names
 
 _REASON_BY_DELETION = {
     Deletion.DELETED: Reason.VERSION_DELETED,
@@ -142,8 +143,6 @@ class Binding:
         """Whether the credential in the service's spec is retired, revoked or expired."""
         return self.current is not None and self.current.id in self.target.ended
 
-    has_ended = has_invalid_credential  # released name
-
     @property
     def credential_may_be_lost(self) -> bool:
         """Whether one lookup in Vault suggests that the credential in the spec is lost.
@@ -152,8 +151,6 @@ class Binding:
         """
         hold = self.target.unproven.get(self.current.id) if self.current else None
         return hold is not None and hold.reason == Reason.LOOKING_AGAIN
-
-    may_be_lost = credential_may_be_lost  # released name
 
     @property
     def names_removed_secret(self) -> bool:
@@ -178,14 +175,10 @@ class Binding:
             for version in self.target.all_versions
         )
 
-    lost = has_lost_file  # released name
-
     @property
     def has_leaked_credential(self) -> bool:
         """Whether the credential in the spec counts as leaked: an operator wants it revoked now."""
         return bool(self.current and self.current.leased and self.current.leased.at_once)
-
-    leaked = has_leaked_credential  # released name
 
     @property
     def cannot_wait(self) -> bool:
@@ -225,8 +218,6 @@ class Binding:
             steps=steps,
         )
 
-    held = make_hold  # released name
-
 
 def bindings_by_service(
     targets: Sequence[SecretTarget], apply_fields: frozenset[str], context: Context
@@ -258,7 +249,9 @@ def bindings_by_service(
         # Reversed, so that the first mapping of a service wins.
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(removed_version_ids_still_referenced(target, swarm))
-        has_failures = any(version.quarantined or version.failed for version in target.mirrors)
+        has_failures = any(
+            version.quarantined or version.failure_cleared_at for version in target.mirrors
+        )
         for service in _services_that_use_secret_or_are_listed(unlisted_ids, listed, swarm):
             files = service_files_of(
                 service,
@@ -738,3 +731,6 @@ def hold_conflicting_files(bindings: Mapping[str, Binding], swarm: SwarmView) ->
         else:
             references = after
     return held
+
+
+keep_former_names(__name__)

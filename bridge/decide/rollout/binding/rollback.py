@@ -18,7 +18,6 @@ from bridge.decide.versions.commands import rollback_argument_for
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
-from bridge.former_paths import retired_names
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -44,6 +43,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
+from bridge.released import keep_former_names
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -554,10 +554,4 @@ def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:
     return ()
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-is_tried_alone = is_suspect_being_tried_alone
-ids_of = referenced_version_ids
-no_target_message = no_rollback_target_message
+keep_former_names(__name__)

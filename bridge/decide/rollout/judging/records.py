@@ -45,6 +45,7 @@ from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
 from bridge.model.versions.source import InvalidatedBy
+from bridge.released import keep_former_names
 
 REASON_BY_QUARANTINE_CAUSE = {
     QuarantineCause.FAILURE: Reason.ROLL_FAILED,
@@ -546,20 +547,6 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
     return max(map(parse_seconds, times), default=None)
 
 
-def last_bake_finished_at(rollout: ServiceRollout) -> float | None:
-    """Return when the service last finished a bake on a version in its spec; else None.
-
-    The result is rounded up by one second, because labels store only whole seconds. Kept for
-    external programs.
-    """
-    times = []
-    for version in rollout.versions:
-        record = version.records.get(rollout.service.id)
-        if record and not record.untried:
-            times.append(parse_seconds(record.done) + 1)  # labels keep whole seconds
-    return max(times, default=None)
-
-
 def drop_abandoned_rollout_records(
     target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
 ) -> Iterator[Annotate]:
@@ -650,19 +637,4 @@ def _needs_blocked_label(service: Service, version: SecretVersion, target: Secre
     return not any(service.id in other.blocks for other in newer)
 
 
-# Former names, which are released.
-write_ahead = label_writes_before_update
-was_sent_back = was_rollout_of_wanted_version_undone
-reopen = reopen_rollout_record
-close = close_rollout_record
-note_skipped = record_skipped_rollouts
-start_over = drop_rollout_record_to_retry
-release = lift_manual_rollback_quarantine
-block = label_that_tasks_cannot_start
-latest_block = latest_blocked_rollout
-surroundings = hash_of_task_start_conditions
-reverted_fields = was_file_field_update_reverted
-changed_at = last_rollout_event_at
-closed_at = last_bake_finished_at
-records_over = drop_abandoned_rollout_records
-blocks_over = drop_obsolete_blocked_labels
+keep_former_names(__name__)

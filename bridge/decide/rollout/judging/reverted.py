@@ -34,6 +34,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
+from bridge.released import keep_former_names
 
 
 def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
@@ -325,6 +326,4 @@ def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
     return changes
 
 
-# Former names, which are released.
-follow_manual_rollback = quarantine_after_manual_rollback
-judge_cut_short = judge_rollouts_undone_by_deploy
+keep_former_names(__name__)

@@ -34,7 +34,6 @@ from bridge.decide.services.unstarted import (
     StartObstacle,
     reason_for_task_start_error,
 )
-from bridge.former_paths import retired_names
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import QuarantineCause
@@ -42,6 +41,7 @@ from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import CRASH_OUTCOMES, RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
+from bridge.released import keep_former_names
 
 
 class BlamelessVerdict(Enum):
@@ -400,11 +400,4 @@ def _did_version_become_good_without_service(rollout: ServiceRollout, change: Se
     )
 
 
-__getattr__ = retired_names(__name__)
-
-
-# Former names, which are released.
-Blameless = BlamelessVerdict
-Failure = FailedUpdate
-verdict = verdict_for
-judge = judge_failed_update
+keep_former_names(__name__)

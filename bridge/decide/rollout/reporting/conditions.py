@@ -39,6 +39,7 @@ from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
+from bridge.released import keep_former_names
 
 TIME_FOR_VERDICT = 20.0
 """Seconds after an update starts in which no crash loop is reported, so a verdict comes first."""
@@ -493,7 +494,4 @@ def _report_failed_operator_rollback(rollout: ServiceRollout, binding: Binding) 
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)
 
 
-# Former names, which are released.
-report_spec = report_findings_from_spec
-report_exit = report_exited_service
-report_tasks_behind = report_outdated_tasks
+keep_former_names(__name__)

@@ -20,6 +20,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
+from bridge.released import keep_former_names
 
 
 def pending_requests_to_apply_file_fields(
@@ -86,6 +87,4 @@ def _lacks_configured_file_fields(rollout: ServiceRollout, name: str) -> bool:
     )
 
 
-# Former names, which are released.
-fields_asked = pending_requests_to_apply_file_fields
-answer_fields = answer_file_field_requests
+keep_former_names(__name__)

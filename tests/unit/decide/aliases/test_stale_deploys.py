@@ -34,13 +34,13 @@ from bridge.model.versions.labels import (
     ROLL,
     UNUSED,
 )
+from bridge.released.vault_status import build_status_documents
 from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.advice import VaultUserAdviser
 from bridge.report.vault_status.documents import SECRETS
-from bridge.report.vault_status.projection import build_status_documents
 from tests.support.builders import (
     NOW,
     actions_of,

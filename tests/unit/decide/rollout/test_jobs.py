@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.decide.rollout.judging.records import last_bake_finished_at
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.cycle.actions import RollService
@@ -18,6 +17,7 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
+from bridge.released.services import last_bake_finished_at
 from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,

@@ -11,7 +11,6 @@ import pytest
 
 from bridge.decide.cycle import decide, decide_with_steps
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.rollout.judging.verdict import retry_after_cure
 from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
@@ -25,6 +24,7 @@ from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.spec import spec_with_swaps
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
+from bridge.released.verdicts import retry_after_cure
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.decide.services.unstarted import reason_of
 from bridge.model.reasons import Reason
+from bridge.released.remedies import reason_of
 from tests.support.builders import service_of, task_of
 
 API = service_of("api")

@@ -20,7 +20,8 @@ from bridge.model.stored.requests import (
     RequestCommand,
 )
 from bridge.model.text.times import timestamp
-from bridge.operate.requests import Operator, RequestRefused
+from bridge.operate.refusal import RequestRefused
+from bridge.operate.requests import Operator
 from tests.support.builders import (
     NOW,
     actions_of,

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.model.configuration.desired import Format
 from bridge.model.reasons import Reason, State
-from bridge.report.vault_status.projection import build_status_documents
+from bridge.released.vault_status import build_status_documents
 from tests.model.harness.operated import Operated, entry
 from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, THIRD
 

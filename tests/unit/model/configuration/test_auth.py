@@ -2,8 +2,11 @@
 
 import pytest
 
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.configuration.auth.method import SecretIdFile
-from bridge.model.configuration.settings import AppRole, CertLogin, JwtLogin, TokenFile
+from bridge.model.configuration.auth.token_file import TokenFile
 
 TOKEN = TokenFile("t")
 APPROLE = AppRole("r", "s", "a/b")

@@ -9,11 +9,11 @@ import pytest
 
 from bridge.config import load
 from bridge.errors import ConfigError
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.configuration.settings import (
-    AppRole,
-    CertLogin,
     Custody,
-    JwtLogin,
     VaultSettings,
     is_loopback,
     vault_policy_and_role_name,

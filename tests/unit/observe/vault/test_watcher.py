@@ -10,7 +10,8 @@ from typing import Any, cast
 import pytest
 
 from bridge.errors import Cancelled, VaultUnreachable
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from bridge.model.configuration.settings import DockerSettings, Settings, TokenFile, VaultSettings
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 
 SETTINGS = Settings(
     vault=VaultSettings(address="http://v", auth=TokenFile("t")),

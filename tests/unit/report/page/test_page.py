@@ -31,6 +31,7 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.released.remedies import read_page
 from bridge.report.http.answers import BridgeState
 from bridge.report.page import ALL_DETAILS, page_of, read_query
 from bridge.report.page.render import render_page, security_headers, status_page
@@ -47,7 +48,7 @@ from bridge.report.page.view import (
     StatusLine,
     TimeSpan,
 )
-from bridge.report.remedies import read_page, remedy
+from bridge.report.remedies import remedy
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles

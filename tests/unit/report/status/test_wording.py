@@ -13,7 +13,7 @@ from bridge.model.text.times import timestamp
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import lease_lines, state_cell
-from bridge.report.vault_status.wording import summary_with_parsed_cause
+from bridge.report.vault_status.explanation import summary_with_parsed_cause
 from tests.support.builders import (
     NOW,
     desired_of,

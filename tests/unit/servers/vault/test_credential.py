@@ -9,14 +9,12 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.errors import LoginRefused
-from bridge.model.configuration.settings import (
-    AppRole,
-    Auth,
-    CertLogin,
-    JwtLogin,
-    TokenFile,
-    VaultSettings,
-)
+from bridge.model.configuration.auth import Auth
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault.credential import LoginCredential, decode_and_strip
 from bridge.servers.vault.http import Http, RateLimit
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 
 import pytest
 
-from bridge.model.configuration.settings import AppRole
+from bridge.model.configuration.auth.approle import AppRole
 from bridge.servers.vault.http import Http, HvacAdapter
 from bridge.servers.vault.login import Login
 from tests.support.processes import eventually

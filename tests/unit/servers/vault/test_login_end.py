@@ -10,7 +10,9 @@ from contextlib import closing
 
 import pytest
 
-from bridge.model.configuration.settings import CertLogin, JwtLogin, VaultSettings
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.transport import connection_error
 from tests.support.dated_certificates import issue_between
