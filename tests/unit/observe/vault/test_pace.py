@@ -17,7 +17,7 @@ from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import ROLE, created, desired_of, leased
-from tests.unit.observe.polled_vault import Polled, polling_settings
+from tests.unit.observe.vault.polled_vault import Polled, polling_settings
 
 
 @pytest.mark.parametrize(("count", "most", "period"), [(1, 61, 1), (10, 121, 5), (100, 201, 30)])

@@ -14,7 +14,7 @@ from bridge.observe.vault.schedule import VaultSchedule
 from bridge.sources.kv.source import KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import PATH, ROLE
-from tests.unit.observe.polled_vault import Polled, polling_settings
+from tests.unit.observe.vault.polled_vault import Polled, polling_settings
 
 ROLES = [ROLE, StaticRoles("", "db", ("a",)), StaticRoles("", "db", ("b", "c"))]
 UNITS = [ReadUnit((source,)) for source in (PATH, KvPrefix("", "kv", "apps"), *ROLES)]
