@@ -2,7 +2,7 @@
 
 A Docker secret's labels say that a bridge manages it and which Vault version it holds (I12). Its
 name is never evidence of either. The state config's labels hold requests and verdicts.
-``docs/reference/labels.md`` describes the labels.
+``docs/design/labels.md`` describes the labels.
 """
 
 from __future__ import annotations
