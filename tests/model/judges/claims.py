@@ -234,9 +234,11 @@ class Claims(Machine):
             # A file that a previous spec keeps may outlast its version, and is then in no list.
             is_shown = file.write.path == path and file.write.number in condition.versions
             # A version that has worked nowhere may have the present password, and is not listed.
-            has_worked = is_shown and any(
-                version.counts_as_working and version.identity.version == file.write.number
+            # Nor is its number, if a recreated path has given that to another version too.
+            has_worked = is_shown and all(
+                version.counts_as_working
                 for version in self.look().versions_of("default", path)
+                if version.identity.version == file.write.number
             )
             if has_worked and file.value not in current.values:
                 # A recreated path has a number twice; then the list leaves it out.
