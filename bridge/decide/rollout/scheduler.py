@@ -7,8 +7,8 @@ credential is queued as a repair too.
 The limit protects healthy tasks. So a service that is down is updated at once, and its repair does
 not count towards the limit.
 
-With ``start_with_one``, a routine update may also wait although a place is free: see
-``first_service.py``.
+With ``start_with_one``, an update of a service that works may also wait although a place is free:
+see ``first_service.py``.
 """
 
 from __future__ import annotations
@@ -83,10 +83,9 @@ class _Places:
         """Return why a service's next update waits for other updates; empty if it does not."""
         if _never_waits(rollout):
             return ""
-        if _is_next_update_a_repair(rollout):
-            return _why_waiting_for_max_in_flight(rollout, self._repairs, self._limit)
-        why = _why_waiting_for_max_in_flight(rollout, self.in_flight, self._limit)
-        if why or self._first_services is None:
+        counted = self._repairs if _is_next_update_a_repair(rollout) else self.in_flight
+        why = _why_waiting_for_max_in_flight(rollout, counted, self._limit)
+        if why or self._first_services is None or _does_next_update_mend_a_fault(rollout):
             return why
         return self._first_services.why_waiting(rollout) or ""
 
@@ -126,14 +125,19 @@ def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
     """Return whether the service's next update is queued as a repair.
 
     When ``max_in_flight`` is applied to a repair, only the other repairs are counted.
+    """
+    replaces_leak = any(binding.has_leaked_credential for binding in rollout.ready)
+    return replaces_leak or _does_next_update_mend_a_fault(rollout)
 
-    Any update is a repair if the service's tasks fail in every slot. So is an update that rolls
-    back, mends a broken spec, retries a version that may end an outage, or replaces an invalid or
-    leaked credential.
+
+def _does_next_update_mend_a_fault(rollout: ServiceRollout) -> bool:
+    """Return whether the service fails now, or may, unless it gets its next update.
+
+    That holds for any update if the service's tasks fail in every slot. It also holds for an update
+    that rolls back, mends a broken spec, retries a version that may end an outage, or replaces an
+    invalid credential. A leaked credential still works, so a wrong successor would do the harm.
     """
     if rollout.history.fails_in_every_slot(rollout.context.now):
-        return True
-    if any(binding.has_leaked_credential for binding in rollout.ready):
         return True
     return any(
         b.is_rollback or b.damage or b.may_end_outage or b.has_invalid_credential

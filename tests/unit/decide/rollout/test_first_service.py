@@ -15,7 +15,7 @@ from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.swarm.service import ServiceMode, UpdateState
-from bridge.model.versions.labels import GOOD, ROLL
+from bridge.model.versions.labels import GOOD, RETIRING, REVOKE_AT_ONCE, ROLL
 from bridge.report.status.plan import plan_markdown
 from bridge.setup.first_config import Answers, config_text
 from bridge.sources.kv.source import KvPath
@@ -27,6 +27,9 @@ from tests.support.builders import (
     after,
     desired_of,
     document,
+    generation_secret,
+    leased,
+    leased_world,
     plan_of,
     secret_of,
     service_of,
@@ -152,6 +155,16 @@ def test_rollbacks_take_all_places_even_if_their_target_is_unproven():
     secrets = [secret_of(1), secret_of(2, labels={quarantine_label_name(""): mark})]
     world = world_of(document(2), secrets, [service_of(name, "db_v2") for name in NAMES])
     assert rolled(plan_of(DESIRED, world)) == "abc"
+
+
+def test_a_leaked_credential_that_still_works_is_replaced_on_one_service_first():
+    def first_updates(labels):
+        secrets = [generation_secret(1, labels=labels), generation_secret(2, good=False, age=9)]
+        world = leased_world(secrets, [service_of(name, "db_v1") for name in NAMES])
+        return rolled(plan_of(desired_of(secrets=[leased(*NAMES)], rollout=RULES), world))
+
+    assert first_updates({REVOKE_AT_ONCE: "now"}) == "a"
+    assert first_updates({REVOKE_AT_ONCE: "first", RETIRING: PATH_CREATED}) == "abc"
 
 
 def two_secrets(**has):
