@@ -327,11 +327,25 @@ def _running_images(site: Site) -> set[str]:
     return set(docker(site.swarm, "inspect", "--format", "{{.Image}}", *containers).split())
 
 
-def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
+def _upgrade_command() -> str:
     _, newest, *_ = sections("CHANGELOG.md").values()
     (steps,) = blocks(newest)
     upgrade = re.sub(r"make image.*\n", "", steps)
     assert upgrade.strip() == f"vault-bridge deploy --image {_image_in(steps)}"
+    return upgrade
+
+
+def _build_this_release(site: Site) -> str:
+    """Stand in for `make image`, and return the image's id."""
+    image = _image_in(_upgrade_command())
+    import_bridge(site.swarm, image)
+    new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", image).strip()
+    assert new not in _running_images(site)
+    return new
+
+
+def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory, clean):
+    upgrade = _upgrade_command()
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         lab = exit_stack.enter_context(closing(Lab(site.folder, site.swarm, site.vault)))
@@ -349,14 +363,12 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         tasks, users = shop.tasks(), _users(site)
         configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
 
-        import_bridge(site.swarm, _image_in(steps))  # in place of `make image`
-        new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", _image_in(steps))
-        assert new.strip() not in _running_images(site)
+        new = _build_this_release(site)
         _begin_an_outage(site)
         _begin_a_bake(site)
         untouched = _untouched(site)
         site.sh(upgrade)
-        eventually(lambda: _running_images(site) == {new.strip()})
+        eventually(lambda: _running_images(site) == {new})
         assert not _is_good(site, "slow_key_v2")  # the new release has to finish this bake
         eventually(lambda: _paging(site) == {"down", "picky"})
 
@@ -385,4 +397,66 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         print(load.totals())
         assert len(load.users_seen()) == 3
         assert load.refusals() == load.others() == []
+        assert site.refusals() == []
+
+
+_RENDERED = """\
+  proxy_tls:
+    kv: {mount: secret, path: proxy/tls}
+    files: {cert: {field: cert}, key: {field: key}}
+  dsn:
+    kv: {mount: secret, path: shop/dsn}
+    template: "postgres://{{ username }}:{{ password | urlencode }}@db/shop"
+  late_key: {kv: {mount: secret, path: late/key, field: key}}
+"""
+
+_NEW_PAIR = """\
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=proxy -keyout key.pem -out cert.pem
+vault kv put secret/proxy/tls cert=@cert.pem key=@key.pem
+"""
+
+_FAILS_LATE = f"""\
+{_CREATE} --name proxy --secret source=proxy_tls_cert_v1,target=cert \\
+  --secret source=proxy_tls_key_v1,target=key --secret source=dsn_v1,target=dsn {IMAGE} sleep 1d
+{_CREATE} --name idle --replicas 0 --secret source=late_key_v1,target=late_key {IMAGE} sleep 1d
+{_CREATE} --name late --secret source=late_key_v1,target=late_key \\
+  --mount source=late,target=/state --health-cmd true --health-interval 10s \\
+  --health-timeout 140s --health-retries 3 {IMAGE} sh -c \\
+  'until grep -q bad /run/secrets/late_key && [ -d /state/fail ]; do sleep 1; done; exit 1'
+"""
+"""`late` runs on a bad value until its volume has the folder `fail`."""
+
+
+def test_a_rollout_that_fails_after_the_upgrade_is_rolled_back(run_directory, clean):
+    with ExitStack() as exit_stack:
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
+        _install_previous_release(site)
+        site.sh(_NEW_PAIR + "vault kv put secret/late/key key=first")
+        site.sh("vault kv put secret/shop/dsn username=shop 'password=a&b'")
+        site.manager.edit("bridge.yaml", "  db_password:\n", f"{_RENDERED}  db_password:\n")
+        site.sh("vault-bridge policy --commands | sh; vault-bridge deploy --force")
+        site.sh("vault-bridge sync proxy_tls dsn late_key")
+        site.sh(_FAILS_LATE)
+        configuration = site.sh("cat /etc/vault-bridge/bridge.yaml")
+        new = _build_this_release(site)
+
+        site.sh("vault kv put secret/late/key key=bad")
+        eventually(lambda: site.swarm.references("idle") == {"late_key": "late_key_v2"})
+        eventually(lambda: site.swarm.read("late", "late_key") == ["bad"])
+        proxy = _task_of(site, "proxy")
+        site.sh(_upgrade_command())
+        eventually(lambda: _running_images(site) == {new})
+        assert not _is_good(site, "late_key_v2")
+
+        site.sh(f"docker run --rm --mount source=late,target=/s {IMAGE} busybox mkdir /s/fail")
+        site.sh("vault-bridge wait secret/late/key --version 2", 5)
+        eventually(lambda: site.swarm.read("late", "late_key") == ["first"])
+        eventually(lambda: site.swarm.references("idle") == {"late_key": "late_key_v1"})
+        site.sh("vault-bridge sync proxy_tls dsn")
+        assert _task_of(site, "proxy") == proxy
+        assert site.swarm.read("proxy", "dsn") == ["postgres://shop:a%26b@db/shop"]
+
+        site.sh(_NEW_PAIR + "vault-bridge wait secret/proxy/tls --version 2")
+        assert site.swarm.references("proxy")["cert"] == "proxy_tls_cert_v2"
+        assert site.sh("cat /etc/vault-bridge/bridge.yaml") == configuration
         assert site.refusals() == []
