@@ -26,6 +26,7 @@ def on_the_second_version(lab: Lab) -> str:
         update={"Order": "stop-first", "FailureAction": "pause"},
         Env=["LENIENT=1"],
     )
+    lab.sync()  # only a version that has worked is listed as unused
     value = lab.rotate("db")
     lab.sync()
     assert lab.status()["db"]["unused"] == [1]
