@@ -50,11 +50,11 @@ def _import_moved_name(path: str, name: str) -> object:
 
 
 def _alias_of_member(owner: type, present: str) -> object:
-    if present in getattr(owner, "__dataclass_fields__", ()):
-        return property(
+    member = next((vars(base)[present] for base in owner.__mro__ if present in vars(base)), None)
+    if member is None or present in getattr(owner, "__dataclass_fields__", ()):
+        return property(  # only an instance has the value
             lambda self: getattr(self, present), lambda self, value: setattr(self, present, value)
         )
-    member = next(vars(base)[present] for base in owner.__mro__ if present in vars(base))
     if isinstance(member, cached_property):
         return property(lambda self: getattr(self, present))  # it caches under one name only
     return member

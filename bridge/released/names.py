@@ -14,7 +14,7 @@ Conversion = Callable[[object], dict[str, object]]
 # The rows have three forms:
 #
 #     "former": "present"               a name of the module
-#     "Class.former": "present"         a method, property or field of one of its classes
+#     "Class.former": "present"         a method, property or attribute of one of its classes
 #     "former": "other.module:present"  a name that has left the module
 FORMER_NAMES: dict[str, dict[str, str]] = {
     "apply.actions": {
@@ -119,6 +119,8 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
     },
     "cli.screen": {
         "Screen.conclude": "print_closing_message",
+        "Screen.is_ending": "is_stopping",
+        "Screen.seen": "progress",
         "Screen.wait_for": "set_waiting_message",
     },
     "cli.shared": {
@@ -776,6 +778,7 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "Heartbeat.failed": "record_failure",
         "Heartbeat.follow": "track_progress",
         "Heartbeat.look": "snapshot",
+        "Heartbeat.refused": "config_errors",
     },
     "keys.values": {
         "in_folder": "keys.locations:resolve_path_in_folder",
@@ -793,8 +796,11 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "holder_of": "read_lease_holder",
         "LeaderLease.agrees": "holder_has_same_config",
         "LeaderLease.hold": "take_or_renew_if_due",
+        "LeaderLease.mine": "own_holder",
+        "LeaderLease.other": "other_holder",
         "LeaderLease.pause": "seconds_until_due",
         "LeaderLease.report": "store_vault_errors",
+        "Leadership.begun": "just_took_over",
         "Leadership.fence": "renew_before_irreversible_write",
         "Leadership.keep": "renew_if_due",
         "Leadership.take": "take_or_keep",
@@ -805,6 +811,7 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
     "loop.controller": {
         "OtherConfiguration": "LeaderConfigurationDiffers",
         "Loop.credential_end": "credential_expiry",
+        "Loop.ended": "is_stopped",
         "Loop.lead": "try_to_lead",
         "Loop.pause_after": "seconds_until_next_cycle",
     },
@@ -837,6 +844,9 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "Observer.period": "poll_period",
         "Observer.take_requested": "take_sources_with_new_commands",
         "Observer.told": "vault_snapshot",
+    },
+    "loop.wiring": {
+        "Wiring.work": "cycle_cancellation",
     },
     "model.configuration.desired": {
         "is_granted": "may_request_secret_by_label",
@@ -876,6 +886,9 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "text_of": "string_field_value",
     },
     "model.content.misread": {
+        "advice_for_vault_agent_template": (
+            "model.content.agent_templates:advice_for_vault_agent_template"
+        ),
         "agent_advice": "model.content.agent_templates:advice_for_vault_agent_template",
         "misread": "misparsed_name_error",
         "reaching": "field_expression",
@@ -1314,12 +1327,14 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "with_lists": "request_count_including_listings",
         "VaultSchedule.all_due": "make_all_due",
         "VaultSchedule.answered": "record_answer",
+        "VaultSchedule.away": "is_vault_unavailable",
         "VaultSchedule.due": "next_due_at",
         "VaultSchedule.failed": "record_outage",
         "VaultSchedule.hurry": "retry_by",
         "VaultSchedule.lay_out": "set_units",
         "VaultSchedule.prefer": "prioritize",
         "VaultSchedule.rest": "pause_until",
+        "VaultSchedule.resumes": "resumes_at",
         "VaultSchedule.take": "take_due_unit",
         "VaultSchedule.want": "read_by",
     },
@@ -1742,6 +1757,7 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "without_statement": "without_quoted_statement",
         "HttpError.behind": "is_standby_behind",
         "HttpError.passes": "is_transient",
+        "HttpError.place": "api_path",
     },
     "servers.vault.background": {
         "StillRunning": "WriteStillRunning",
@@ -1822,6 +1838,7 @@ FORMER_NAMES: dict[str, dict[str, str]] = {
         "remedy": "refusal_remedy",
         "updating": "translating_post_errors",
         "Session.aside": "run_cancellable",
+        "Session.once": "reads_without_retry",
     },
     "servers.vault.static": {
         "Statics": "StaticRoleClient",

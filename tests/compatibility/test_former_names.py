@@ -1,5 +1,6 @@
 """A former name does what its successor does."""
 
+import inspect
 from dataclasses import replace
 from importlib import import_module
 
@@ -7,6 +8,7 @@ import pytest
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.damage import SpecDamage
+from bridge.health.heartbeat import Heartbeat
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.released.names import FORMER_NAMES
@@ -28,6 +30,24 @@ def test_every_row_of_the_table_resolves():
             for name in former.split("."):
                 assert hasattr(owner, name), (path, former)
                 owner = getattr(owner, name)
+
+
+def test_every_former_member_leads_to_one_that_its_class_has_or_sets():
+    for path, rows in FORMER_NAMES.items():
+        for former, present in rows.items():
+            if "." in former:
+                owner = getattr(import_module(f"bridge.{path}"), former.partition(".")[0])
+                assert (
+                    hasattr(owner, present)
+                    or present in getattr(owner, "__dataclass_fields__", ())
+                    or present in inspect.unwrap(owner.__init__).__code__.co_names
+                ), (path, former)
+
+
+def test_a_former_attribute_of_an_instance_is_read_and_set():
+    heartbeat = Heartbeat.__new__(Heartbeat)
+    heartbeat.refused = ("a typo",)
+    assert heartbeat.config_errors == heartbeat.refused == ("a typo",)
 
 
 def test_a_module_with_moved_names_still_lacks_other_names():
