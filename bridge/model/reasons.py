@@ -553,6 +553,9 @@ GONE_FROM_VAULT = _reasons_in_families(ReasonFamily.MISSING) | {Reason.PERMISSIO
 NOT_CONFIGURED = _reasons_in_families(ReasonFamily.UNMAPPED)
 NO_ALERT_REASONS = frozenset(reason for reason in Reason if reason.alert == Alert.NO)
 
+OUTAGE_REASONS = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
+"""A server is away, so the error says nothing about one credential or write."""
+
 ROTATION_DELAY_REASONS = frozenset((Reason.WINDOW_CLOSED, Reason.RETIRING, Reason.LEASE_ENDING))
 """Reasons that delay a new credential although one is due or requested."""
 

@@ -36,7 +36,7 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason
+from bridge.model.reasons import OUTAGE_REASONS
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
 from bridge.released import keep_former_names
@@ -51,8 +51,6 @@ MAX_ISSUE_BACKOFF_IN_OUTAGE = 30.0
 
 BACKOFF_AFTER_ORPHANED_LEASES = 6 * 3600.0
 """Seconds between tries to issue, once two failed tries may each have left a valid credential."""
-
-_OUTAGES = (Reason.VAULT_UNREACHABLE, Reason.DATABASE_UNREACHABLE)
 
 
 def next_memory(
@@ -173,10 +171,10 @@ def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float)
     pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], LONGEST_BACKOFF)
     if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
         pause = min(pause, outcome.action.patience)  # a lease does not wait
-    if isinstance(outcome.action, MintGeneration) and outcome.reason in _OUTAGES:
+    if isinstance(outcome.action, MintGeneration) and outcome.reason in OUTAGE_REASONS:
         pause = min(pause, MAX_ISSUE_BACKOFF_IN_OUTAGE)
     unknown = outcome.result == Result.UNKNOWN
-    is_transient = outcome.result != Result.FAILED or outcome.reason in _OUTAGES
+    is_transient = outcome.result != Result.FAILED or outcome.reason in OUTAGE_REASONS
     secrets, service = affected_names(outcome.action)
     backoff = Backoff(
         tries=tries,

@@ -15,10 +15,16 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.versions.refused_adoptions import is_adoption_refused_by_guard
 from bridge.model.advice.step import Step
-from bridge.model.cycle.actions import Chain, TendGeneration, affected_names, backoff_key_of
+from bridge.model.cycle.actions import (
+    Chain,
+    MintGeneration,
+    TendGeneration,
+    affected_names,
+    backoff_key_of,
+)
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
-from bridge.model.reasons import Reason
+from bridge.model.reasons import OUTAGE_REASONS, Reason
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -69,12 +75,17 @@ def _refusals_being_retried(
     stored: Mapping[str, RefusedWrite], chains: Sequence[Chain]
 ) -> dict[str, RefusedWrite]:
     names, steps = _secret_names_affected_by_actions(chains), _keys_of_due_lease_steps(chains)
-    return {
-        name: refusal
-        for name, refusal in stored.items()
-        if name in names and refusal.reason != Reason.REVOCATION_FAILED
-        if refusal.step in steps or not refusal.step
-    }
+    issuing = {a.secret for chain in chains for a in chain if isinstance(a, MintGeneration)}
+    retried = {}
+    for name, refusal in stored.items():
+        if name not in names or refusal.reason == Reason.REVOCATION_FAILED:
+            continue
+        # The outage that has let a lease expire also keeps its successor away. The alarm must not
+        # pause until that issue has failed often enough to be stored.
+        is_same_outage = name in issuing and refusal.reason in OUTAGE_REASONS
+        if is_same_outage or refusal.step in steps or not refusal.step:
+            retried[name] = refusal
+    return retried
 
 
 def _keys_of_due_lease_steps(chains: Iterable[Chain]) -> set[str]:
