@@ -418,6 +418,7 @@ vault kv put secret/proxy/tls cert=@cert.pem key=@key.pem
 _FAILS_LATE = f"""\
 {_CREATE} --name proxy --secret source=proxy_tls_cert_v1,target=cert \\
   --secret source=proxy_tls_key_v1,target=key --secret source=dsn_v1,target=dsn {IMAGE} sleep 1d
+{_CREATE} --name shop_worker --secret shop_db {IMAGE} sleep 1d
 {_CREATE} --name idle --replicas 0 --secret source=late_key_v1,target=late_key {IMAGE} sleep 1d
 {_CREATE} --name late --secret source=late_key_v1,target=late_key \\
   --mount source=late,target=/state --health-cmd true --health-interval 10s \\
