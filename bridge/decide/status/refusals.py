@@ -55,10 +55,11 @@ def refused_writes_to_store(
     unrevoked = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED and hold.cause]
     refused = {hold.secret: RefusedWrite(hold.reason, hold.message, "", ()) for hold in unrevoked}
     backoffs = _backoffs_not_reported_by_holds(context.memory, unrevoked, chains)
-    refused |= _refused_writes_from_backoffs(backoffs, names)
+    stored = context.swarm.refusals
+    in_outage = {name for name, refusal in stored.items() if refusal.reason in OUTAGE_REASONS}
+    refused |= _refused_writes_from_backoffs(backoffs, names, in_outage)
 
     # Keep a stored refusal while its action is tried again, as by a new leader without backoffs.
-    stored = context.swarm.refusals
     to_store = _refusals_being_retried(stored, chains)
 
     # Date the present refusals.
@@ -81,7 +82,7 @@ def _refusals_being_retried(
         if name not in names or refusal.reason == Reason.REVOCATION_FAILED:
             continue
         # The outage that has let a lease expire also keeps its successor away. The alarm must not
-        # pause until that issue has failed often enough to be stored.
+        # pause until that issue has failed too.
         is_same_outage = name in issuing and refusal.reason in OUTAGE_REASONS
         if is_same_outage or refusal.step in steps or not refusal.step:
             retried[name] = refusal
@@ -126,16 +127,18 @@ def _backoffs_not_reported_by_holds(
 
 
 def _refused_writes_from_backoffs(
-    backoffs: Mapping[str, Backoff], names: frozenset[str]
+    backoffs: Mapping[str, Backoff], names: frozenset[str], in_outage: set[str]
 ) -> dict[str, RefusedWrite]:
     """Return a record of the refused write for each secret in ``names`` whose action keeps failing.
 
-    A transient error counts only after ``TRANSIENT_FAILURES_TO_STORE`` tries. The records have no
-    time yet; the caller adds it.
+    A transient error counts only after ``TRANSIENT_FAILURES_TO_STORE`` tries, unless it continues
+    an outage that is stored for a secret of ``in_outage``. The records have no time yet; the caller
+    adds it.
     """
     by_name: dict[str, RefusedWrite] = {}
     for key, backoff in backoffs.items():
-        if backoff.passes and backoff.tries < TRANSIENT_FAILURES_TO_STORE:
+        continues = backoff.reason in OUTAGE_REASONS and not in_outage.isdisjoint(backoff.secrets)
+        if backoff.passes and backoff.tries < TRANSIENT_FAILURES_TO_STORE and not continues:
             continue  # a transient error is usually gone by the next try
         if backoff.reason == Reason.REVOCATION_FAILED:
             continue  # it is final, so it is recorded on the version and not retried
