@@ -46,8 +46,9 @@ def named_pages(file: Path) -> Iterator[tuple[int, str]]:
 
 
 def _shipped_files() -> list[Path]:
+    """Leave out ``__pycache__``, where files such as ``a.pyc.1234`` come and go during imports."""
     files = (file for folder in _SHIPPED for file in (ROOT / folder).rglob("*"))
-    return sorted(file for file in files if file.is_file() and file.suffix != ".pyc")
+    return sorted(file for file in files if "__pycache__" not in file.parts and file.is_file())
 
 
 @cache

@@ -55,7 +55,8 @@ def test_a_wheel_has_this_version_and_the_revision_of_its_checkout(
 ) -> None:
     """Sources without a repository of their own do not take the commit of one around them."""
     source = tmp_path / "source"
-    shutil.copytree(ROOT / "bridge", source / "bridge", ignore=shutil.ignore_patterns("*.pyc"))
+    caches = shutil.ignore_patterns("__pycache__")  # other tests write there meanwhile
+    shutil.copytree(ROOT / "bridge", source / "bridge", ignore=caches)
     shutil.copytree(ROOT / "docs/man", source / "docs/man")
     for name in ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source)

@@ -58,7 +58,10 @@ def pack_bridge(target: Path, package: Path = ROOT / "bridge") -> None:
     version = f"python{sys.version_info.major}.{sys.version_info.minor}"
     destination = HOME / "lib" / version / "site-packages/bridge"
     with tarfile.open(target, "a") as archive:
-        archive.add(package, f".{destination}", filter=_owned_by_root)
+        for path in sorted([package, *package.rglob("*")]):
+            if ".pyc." not in path.name:  # bytecode that another process is writing, and renames
+                name = f".{destination / path.relative_to(package)}"
+                archive.add(path, name, recursive=False, filter=_owned_by_root)
 
 
 def import_django(swarm: Engine, name: str, project: Path) -> None:
