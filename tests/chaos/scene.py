@@ -150,7 +150,8 @@ class Scene:
             rollout={
                 "bake": f"{layout.BAKE}s",
                 "timeout": f"{layout.TIMEOUT}s",
-                "max_in_flight": 3,
+                "start_with_one": True,
+                "max_in_flight": 5,
                 "on_finished_job": "scale_to_zero",
             },
         )
