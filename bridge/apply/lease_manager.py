@@ -170,13 +170,14 @@ class LeaseManager:
         generations = view.versions_of(self._instance, action.secret)
         if any(version.identity.version >= action.version for version in generations):
             return Outcome(action, Result.MOVED, "there is a newer generation already")
-        is_new_template = not is_template_in_use(action.content, generations)
-        if is_new_template and (fault := kind_of(action.source).template_fault(action.content)):
+        kind = kind_of(action.source)
+        is_new = not is_template_in_use(action.content, generations)
+        if is_new and (fault := kind.template_fault(self._vault, action.source, action.content)):
             raise VaultRefused(Reason.TEMPLATE_FAILED, f"{fault}, so nothing was issued")
         # A single static role may be rotated while this secret's services use it, since they are
         # rolled next, but not while any other service does.
         own_ids = {version.id for version in generations if action.source.is_renewed_by_vault}
-        prepared = kind_of(action.source).prepare(
+        prepared = kind.prepare(
             self._vault,
             action,
             custody_token_metadata(self._instance, action.secret),

@@ -19,7 +19,7 @@ from bridge.check.outputs import (
 )
 from bridge.check.requests import check_access_to_requests_in_vault
 from bridge.check.swarm import check_swarm
-from bridge.check.templates import check_templates
+from bridge.check.templates import check_templates_fit_credentials, check_templates_read_fields
 from bridge.check.vault import check_vault
 from bridge.check.windows import check_windows
 from bridge.model.configuration.desired import Desired
@@ -46,14 +46,15 @@ def check(
     yield from check_notification_urls(settings.notify)
     yield from check_precheck_database_drivers(desired)
     yield from check_precheck_databases_are_reachable(desired)
+    yield from check_templates_read_fields(desired)
     with (
         closing(Vault.for_command(settings.vault)) as vault,
         closing(Swarm(settings.docker)) as swarm,
     ):
-        yield from check_templates(swarm, desired, now)
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:
+            yield from check_templates_fit_credentials(vault, swarm, desired, now)
             yield from check_credentials(vault, vault_view, swarm, desired, now)
             yield from check_windows(vault, vault_view, desired, now)
             yield from check_rights_for_credentials_without_entry(

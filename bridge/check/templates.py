@@ -9,7 +9,7 @@ from functools import cache, partial
 
 from bridge.apply.damage import is_template_in_use
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.errors import Exit, SwarmError
+from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.agent_templates import advice_for_vault_agent_template
 from bridge.model.content.payload import fields_used
@@ -17,21 +17,30 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
 _PLACEHOLDER = re.compile(r"(?:\$\{?|%\(|\[\[-? *|<%=? *|(?<!\{)\{)\.?(?:Data\.(?:data\.)?)?(\w+)")
 """A field's name as other template languages write it, such as ``${password}``."""
 
 
-def check_templates(swarm: Swarm, desired: Desired, now: float) -> Iterator[Finding]:
-    """Report the templates that read no field, or that break every credential of their source."""
+def check_templates_read_fields(desired: Desired) -> Iterator[Finding]:
+    """Report the templates that read no field."""
     for number, tree in enumerate(desired.trees):
         yield from _check_that_fields_are_read(f"trees.{number}", tree.content)
+    for secret in desired.secrets:
+        yield from _check_that_fields_are_read(f"secrets.{secret.name}", secret.content)
+
+
+def check_templates_fit_credentials(
+    vault: Vault, swarm: Swarm, desired: Desired, now: float
+) -> Iterator[Finding]:
+    """Report the templates that break every credential of their source."""
     read_swarm = cache(partial(read_swarm_view, swarm, desired.instance, now))
     for secret in desired.secrets:
-        where = f"secrets.{secret.name}"
-        yield from _check_that_fields_are_read(where, secret.content)
-        fault = kind_of(secret.source).template_fault(secret.content)
+        fault = None
+        with suppress(VaultError):  # the check of the source reports that
+            fault = kind_of(secret.source).template_fault(vault, secret.source, secret.content)
         if fault is None or secret.mistake:
             continue  # a missing field is reported with the secret's hold
         is_in_use = False
@@ -40,7 +49,7 @@ def check_templates(swarm: Swarm, desired: Desired, now: float) -> Iterator[Find
             is_in_use = is_template_in_use(secret.content, generations)
 
         reason = Reason.TEMPLATE_FAILED
-        where += ".files" if secret.content.files else ".template"
+        where = f"secrets.{secret.name}.{'files' if secret.content.files else 'template'}"
         if is_in_use:
             message = f"{fault}: correct the template, then run `vault-bridge rotate {secret.name}`"
             yield Finding(Level.WARNING, where, message)

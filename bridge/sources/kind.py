@@ -239,12 +239,13 @@ class Kind(ABC, Generic[S, M]):
         """
         raise NotImplementedError
 
-    def template_fault(self, content: Content) -> str | None:
+    def template_fault(self, vault: Vault, source: S, content: Content) -> str | None:
         """Return why no credential could be made into these files; None if no cause is known.
 
-        This needs no server, so a broken template is found without issuing anything.
+        This only reads, so a broken template is found without issuing anything. Raises as
+        ``Vault`` does.
         """
-        del content
+        del vault, source, content
         return None
 
     def rotation(

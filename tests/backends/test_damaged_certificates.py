@@ -118,6 +118,17 @@ def test_a_broken_template_issues_nothing_and_a_loop_works(lab, nginx, pki, belo
     assert issued() == before + 1
 
 
+def test_a_template_is_judged_by_the_chain_of_its_role(lab, pki, below):  # noqa: F811
+    above_issuer = "{{ ca_chain | replace(issuing_ca, '') }}"
+    lab.issued("tls", {}, pki=pki_section(pki), template=above_issuer)
+    assert "TemplateFailed: the value is empty" in words(lab.run("check", code=Exit.HELD))
+
+    below(pki)
+    lab.cli("check")
+    lab.cli("sync")
+    assert lab.versions("tls") == {1}
+
+
 def test_a_template_in_use_is_still_renewed_with_a_warning(lab, pki, monkeypatch):  # noqa: F811
     lab.issued("tls", {}, pki=pki_section(pki), template="{{ certificate }}{{ private_key }}")
     with monkeypatch.context() as earlier_release:

@@ -121,6 +121,7 @@ class IssuerDocument:
         truncates: Whether Vault shortens a certificate to ``expires``.
         chain: The digest of its ``ca_chain``; empty if that was not read.
         chain_signed: When the newest certificate in it was signed, seconds since the epoch.
+        chain_length: How many certificates it has.
     """
 
     issuer: str
@@ -131,6 +132,7 @@ class IssuerDocument:
     truncates: bool = field(default=False, kw_only=True)
     chain: str = field(default="", kw_only=True)
     chain_signed: float = field(default=0.0, kw_only=True)
+    chain_length: int = field(default=1, kw_only=True)
 
 
 NEVER_ROTATED = "0001-01-01T00:00:00Z"

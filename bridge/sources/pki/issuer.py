@@ -59,6 +59,7 @@ def read_issuer_with_chain(
         truncates=first_to_expire == signer and entry.get("leaf_not_after_behavior") == "truncate",
         chain=chain.digest_of_chain(certificates),
         chain_signed=max(map(chain.not_before, certificates)) + DEFAULT_BACKDATE_SECONDS,
+        chain_length=len(certificates),
     )
 
 

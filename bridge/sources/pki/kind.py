@@ -145,13 +145,14 @@ class Pki(Kind[PkiRole, PkiSection]):
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
         return PreparedCredential(issuing.prepare_certificate_issuing(vault, action, action.source))
 
-    def template_fault(self, content: Content) -> str | None:
-        """Try the templates on a made-up certificate."""
+    def template_fault(self, vault: Vault, source: PkiRole, content: Content) -> str | None:
+        """Try the templates on a made-up certificate, whose chain is as long as the role's."""
         if all(rules.template is None for rules in content.by_file.values()):
             return None
         from bridge.sources.pki import templates  # noqa: PLC0415 - it imports cryptography
 
-        return templates.fault_with_sample_certificate(content)
+        issuer = requests.read_signing_issuer(vault, source)
+        return templates.fault_with_sample_certificate(content, issuer.chain_length)
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
         """Look up the certificate by its serial number."""

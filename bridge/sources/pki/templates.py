@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from functools import cache
+from itertools import pairwise
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -21,37 +22,34 @@ _VALID_FROM = datetime(2000, 1, 1, tzinfo=UTC)
 _VALID_UNTIL = datetime(9999, 1, 1, tzinfo=UTC)
 
 
-def fault_with_sample_certificate(content: Content) -> str | None:
+def fault_with_sample_certificate(content: Content, chain_length: int) -> str | None:
     """Return why a secret's templates fail or break a PEM block; None if they do not."""
-    templates = {file: c for file, c in content.by_file.items() if c.template is not None}
-    with_intermediate = _sample_fields()
-    # The role may get another issuer at any time, so both lengths of the chain must work.
-    from_root = with_intermediate | {"ca_chain": CaChain(with_intermediate["issuing_ca"])}
-    for fields in (with_intermediate, from_root):
-        try:
-            files = render_files(
-                fields, Content(format=Format.FILES, files=tuple(templates.items()))
-            )
-        except ContentRefused as error:
-            return error.message
-        flaws = certificate_flaws(files, _VALID_FROM.timestamp())
-        if broken := [flaw for flaw in flaws if flaw.sign in BROKEN_PEM]:
-            return describe_flaws(broken)
-    return None
+    templates = tuple((file, c) for file, c in content.by_file.items() if c.template is not None)
+    fields = _sample_fields(chain_length)
+    try:
+        files = render_files(fields, Content(format=Format.FILES, files=templates))
+    except ContentRefused as error:
+        return error.message
+    flaws = certificate_flaws(files, _VALID_FROM.timestamp())
+    broken = [flaw for flaw in flaws if flaw.sign in BROKEN_PEM]
+    return describe_flaws(broken) if broken else None
 
 
 @cache
-def _sample_fields() -> dict[str, str]:
-    """Return fields as Vault gives them: without a final newline, here with a chain of two."""
-    root, issuer, leaf = (ec.generate_private_key(ec.SECP256R1()) for _ in range(3))
-    root_pem = _sign("root", root, "root", root)
-    issuer_pem = _sign("issuer", issuer, "root", root)
-    key_pem = leaf.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+def _sample_fields(chain_length: int) -> dict[str, str]:
+    """Return fields as Vault gives them: without a final newline, and with the root last."""
+    names = ["leaf", *(f"ca{number}" for number in range(chain_length))]
+    keys = {name: ec.generate_private_key(ec.SECP256R1()) for name in names}
+    certificate, *chain = (
+        _sign(name, keys[name], issuer, keys[issuer])
+        for name, issuer in pairwise([*names, names[-1]])
+    )
+    key_pem = keys["leaf"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return {
-        "certificate": _sign("leaf", leaf, "issuer", issuer),
+        "certificate": certificate,
         "private_key": key_pem.decode().strip(),
-        "issuing_ca": issuer_pem,
-        "ca_chain": CaChain(f"{issuer_pem}\n{root_pem}"),
+        "issuing_ca": chain[0],
+        "ca_chain": CaChain("\n".join(chain)),
     }
 
 

@@ -428,5 +428,5 @@ def test_only_a_marked_certificate_that_no_task_has_is_revoked(
 
 def _kind_that_issues(credential):
     return SimpleNamespace(
-        prepare=lambda *_: PreparedCredential(lambda: credential), template_fault=lambda _: None
+        prepare=lambda *_: PreparedCredential(lambda: credential), template_fault=lambda *_: None
     )

@@ -1,10 +1,8 @@
 """``check`` warns of a template that does not read the fields which it seems to."""
 
-from unittest.mock import Mock
-
 import pytest
 
-from bridge.check.templates import check_for_unfilled_placeholders, check_templates
+from bridge.check.templates import check_for_unfilled_placeholders, check_templates_read_fields
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.reporting.findings import Level
 from bridge.sources.kv.source import KvPath
@@ -16,7 +14,7 @@ def template(text):
 
 def findings(content):
     secret = DesiredSecret(name="db", source=KvPath("", "kv", "db"), content=content)
-    return list(check_templates(Mock(), Desired(instance="a", secrets=(secret,)), 0.0))
+    return list(check_templates_read_fields(Desired(instance="a", secrets=(secret,))))
 
 
 @pytest.mark.parametrize(

@@ -6,14 +6,15 @@ from cryptography import x509
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.ca_chain import CaChain
 from bridge.model.content.template import render_template
-from bridge.sources.pki.kind import Pki
+from bridge.sources.pki.templates import fault_with_sample_certificate
 from tests.support.pem import ISSUER, ROOT
 
 TEXT = (ISSUER.cert + ROOT.cert).strip()
 
 
-def fault(template):
-    return Pki().template_fault(Content(format=Format.TEMPLATE, template=template))
+def fault(template, chain_length=2):
+    content = Content(format=Format.TEMPLATE, template=template)
+    return fault_with_sample_certificate(content, chain_length)
 
 
 @pytest.mark.parametrize(
@@ -64,8 +65,20 @@ def test_a_template_for_vaults_list_works(template, pairs):
         "{{ ca_chain | trim | join('\\n') }}",
         "{% for line in certificate %}{{ line }}\n{% endfor %}",
         "{{ certificate[:200] }}",
-        "{{ ca_chain[1:] }}",
     ],
 )
 def test_a_broken_template_is_found(template):
     assert fault(template)
+
+
+@pytest.mark.parametrize(
+    ("template", "working_lengths"),
+    [
+        ("{{ ca_chain[1:] }}", [2, 3]),
+        ("{{ ca_chain | replace(issuing_ca, '') }}", [2, 3]),
+        ("{{ ca_chain[2] }}", [3]),
+        ("{{ ca_chain | join(',') }}", [1]),
+    ],
+)
+def test_a_template_need_only_work_with_the_chain_of_its_role(template, working_lengths):
+    assert [length for length in (1, 2, 3) if not fault(template, length)] == working_lengths
