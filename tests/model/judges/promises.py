@@ -36,7 +36,7 @@ class Update:
     template: Json
     history: frozenset[str]
     is_rollback: bool
-    began_failing: bool = False
+    mends_fault: bool = False
     brings: frozenset[str] = frozenset()
 
 
@@ -134,7 +134,7 @@ class Promises(CrashLoops):
                 after["TaskTemplate"],
                 history,
                 self._is_rollback(service_id, had, gets),
-                began_failing=self._fails_in_every_slot(service_id),
+                mends_fault=self._mends_fault(service_id, had, gets),
                 brings=gets - had,
             )
 
@@ -196,14 +196,20 @@ class Promises(CrashLoops):
         return self._undoes_a_failed_update(self.swarm.service(service_id), before, after)
 
     def _is_repair(self, service_id: str, before: frozenset[str], after: frozenset[str]) -> bool:
-        """Return whether an update replaces a lost or leaked value, or is a try in an outage."""
+        """Return whether an update mends a fault, or replaces a leaked value."""
+        left = filter(None, map(self.look().version_by_id.get, before - after))
+        is_leaked = any(version.leased and version.leased.at_once for version in left)
+        return is_leaked or self._mends_fault(service_id, before, after)
+
+    def _mends_fault(self, service_id: str, before: frozenset[str], after: frozenset[str]) -> bool:
+        """Return whether an update replaces a lost value, or is a try in an outage."""
         if self._fails_in_every_slot(service_id):
             return True
         versions = self.look().version_by_id
         for left in map(versions.get, before - after):
             if left is None or left.removed or left.declared_unused_at or self.has_ended(left):
                 return True
-            if left.leased and (left.leased.is_retiring_or_invalid or left.leased.at_once):
+            if left.leased and left.leased.is_retiring_or_invalid:
                 return True
         for new in (versions[i] for i in after - before):
             own = self.look().versions_of("default", new.secret)
@@ -249,7 +255,7 @@ class Promises(CrashLoops):
                 for key, update in self.in_flight.items()
                 if key in services and self._is_in_flight(update, services[key])
                 # The service may have been between two crashes when its repair was sent.
-                if not ((update.is_rollback or update.began_failing) and self._is_down(key))
+                if not ((update.is_rollback or update.mends_fault) and self._is_down(key))
             }
 
     def _is_in_flight(self, update: Update, raw: Json) -> bool:
