@@ -13,6 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from tests.docs.pages import blocks, instead, sections
 from tests.docs.stack_site import Site
@@ -449,9 +450,13 @@ def test_a_rollout_that_fails_after_the_upgrade_is_rolled_back(run_directory, cl
         eventually(lambda: _running_images(site) == {new})
         assert not _is_good(site, "late_key_v2")
 
+        # Crashes that begin after the bake get a minute to end, as after a restart of a database.
+        time.sleep(Rollout().bake + 5)
         site.sh(f"docker run --rm --mount source=late,target=/s {IMAGE} busybox mkdir /s/fail")
+        assert "Do not revoke" in site.sh("vault-bridge wait secret/late/key --version 2", 3)
+        eventually(lambda: site.swarm.references("late") == {"late_key": "late_key_v1"})
         site.sh("vault-bridge wait secret/late/key --version 2", 5)
-        eventually(lambda: site.swarm.read("late", "late_key") == ["first"])
+        assert site.swarm.read("late", "late_key") == ["first"]
         eventually(lambda: site.swarm.references("idle") == {"late_key": "late_key_v1"})
         site.sh("vault-bridge sync proxy_tls dsn")
         assert _task_of(site, "proxy") == proxy
