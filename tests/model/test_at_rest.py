@@ -27,10 +27,20 @@ class AtRest(Model):
     def operator(self):
         return local_operator(self)
 
+    def _polled_versions(self, path):
+        document = self.former.vault.result_for(KvPath("", "kv", path))
+        return {version.created: version for version in getattr(document, "versions", {}).values()}
+
+    def polled_fate(self, write):
+        """A cycle that gets only outdated answers cannot know of a deletion since that poll."""
+        version = self._polled_versions(write.path).get(write.created)
+        if version and not (version.destroyed or version.deletion_time):
+            return "readable"
+        return super().polled_fate(write)
+
     def reported_write(self, path):
         """A status is as of the latest poll."""
-        document = self.former.vault.result_for(KvPath("", "kv", path))
-        polled = {version.created for version in getattr(document, "versions", {}).values()}
+        polled = self._polled_versions(path)
         writes = self.ledger.writes_to(path)
         return next((write for write in reversed(writes) if write.created in polled), writes[-1])
 

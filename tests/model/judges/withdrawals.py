@@ -42,7 +42,11 @@ class Withdrawals(Machine):
         self._follow_retirements()
         self._follow_failures()
         if self._reads_vault() and not self.has_trouble:
-            self._known_fates = {write: self.ledger.fate(write) for write in self.ledger.mirrored()}
+            self._known_fates = {write: self.polled_fate(write) for write in self.ledger.mirrored()}
+
+    def polled_fate(self, write: Write) -> Fate:
+        """Return a version's state as of the latest poll; here, each cycle polls."""
+        return self.ledger.fate(write)
 
     def cycle_of_another_bridge(self) -> None:
         """A path that one answer misses is in no label yet, so only that bridge knows of it."""
