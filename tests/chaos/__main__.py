@@ -62,14 +62,20 @@ class Run:
     def _recover(self) -> list[Violation]:
         record, times = self._record, self._times
         last_fault = time.time()
-        violations = self._wait(
-            lambda: judge.unrecovered(record), lambda: last_fault + judge.bound(record, last_fault)
-        )
+        more = 0
+
+        def bound() -> float:
+            return judge.bound(record, last_fault) + more
+
+        violations = self._wait(lambda: judge.unrecovered(record), lambda: last_fault + bound())
+        if judge.await_only_a_split_pair(record, violations):
+            more = judge.STAYING_UP
+            violations = self._wait(lambda: judge.unrecovered(record), lambda: last_fault + bound())
         recovered = time.time()
         times["last fault to recovery"] = (
             "never" if violations else f"{recovered - last_fault:.0f} s"
         )
-        times["its bound"] = f"{judge.bound(record, last_fault):.0f} s"
+        times["its bound"] = f"{bound():.0f} s"
         remaining = self._wait(lambda: self._unsettled(recovered), lambda: recovered + TO_REST)
         at_rest = "never" if remaining else f"{time.time() - last_fault:.0f} s"
         times["last fault to all `Synced`, no user left"] = at_rest

@@ -24,7 +24,7 @@ These are the violations:
 
 The 18 s exclude outages and the 30 s after each. For a dropped user, both they and the bound begin
 with the next renewal. From a secret's third loss on, the bound begins after the pause between
-replacements, which is 30 s to 3 min.
+replacements, which is 30 s to 3 min. A static pair that a rollback has split gets ten minutes more.
 """
 
 from __future__ import annotations
@@ -49,6 +49,9 @@ PAUSES = (0, 0, 0, 30, 60, 120, 180)
 
 MOST_FOR_ROLLOUTS = 120
 """Rollouts extend the bound by no more seconds, or endless ones would never exceed it."""
+
+STAYING_UP = 600
+"""Seconds for which tasks with so slow a health check must run before a version is tried again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +200,23 @@ def _replacements_due(record: Record) -> Iterator[float]:
         losses[kill.secret] += kill.secret in layout.ISSUED
         pause = PAUSES[min(losses[kill.secret], len(PAUSES) - 1)]
         yield kill.at + max(kill.hidden_for, pause)
+
+
+def await_only_a_split_pair(record: Record, violations: Collection[Violation]) -> bool:
+    """Return whether all violations are of the static pair, and a rollback has split it.
+
+    Both its roles are then in use, so no successor can be issued. The service that was rolled back
+    tries the same version again, once its tasks have stayed up (I11).
+    """
+    if {violation.secrets for violation in violations} != {(layout.STATIC,)}:
+        return False
+    histories = [
+        [s.specs.get(name, {}).get(layout.STATIC) or 0 for s in record.snapshots]
+        for name, service in layout.SERVICES.items()
+        if layout.STATIC in service.secrets
+    ]
+    newest = max(versions[-1] for versions in histories)
+    return any(versions[-1] < newest and newest in versions for versions in histories)
 
 
 def unsynced(record: Record, sources: Collection[str], since: float) -> Iterator[Violation]:
