@@ -267,7 +267,8 @@ def _with_configured_reference_changes(
         adds += tuple(_with_default_target(add, name) if file else add for add in match.adds)
         if match.is_ambiguous:
             hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
-    files = replace(files, edits=edits, adds=adds, hold=hold)
+    if (edits, adds, hold) != (files.edits, files.adds, files.hold):  # ``replace`` is slow
+        files = replace(files, edits=edits, adds=adds, hold=hold)
     changes = _describe_reference_changes(files)
     return replace(files, changes=changes) if changes else files
 

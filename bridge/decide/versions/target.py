@@ -123,7 +123,7 @@ class SecretTarget:
 
         So versions from a formerly configured source, or lost in a restore of Vault, come last.
         """
-        return (*self.mirrors, *self.others)
+        return (*self.mirrors, *self.others) if self.others else self.mirrors
 
     @property
     def newest_usable(self) -> SecretVersion | None:

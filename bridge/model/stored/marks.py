@@ -344,11 +344,9 @@ def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str
     """
     masked = {}
     for label, text in labels.items():
-        mark: Quarantine | BlockedRollout | None = None
-        if label.startswith(BLOCKED):
-            mark = BlockedRollout.read(text)
-        elif label.startswith(QUARANTINE):
-            mark = Quarantine.read(text)
+        if not label.startswith((BLOCKED, QUARANTINE)):
+            continue
+        mark = BlockedRollout.read(text) if label.startswith(BLOCKED) else Quarantine.read(text)
         if mark is None or not mark.at:
             continue  # a damaged label stays as it is
         stored = json.loads(text)
