@@ -1428,3 +1428,32 @@ def test_no_rollback_goes_to_a_missing_lease_whose_token_cannot_be_looked_up():
     model.somebody_revokes(name="mq", back=1, custody=False)
     model.seconds_pass(10)
     assert former.id not in model.look().service_by_name["b"].secret_ids
+
+
+def test_wait_fails_while_only_the_tasks_of_returning_nodes_are_older_than_a_crash_loop():
+    """I16: a rollback displaces all crashes but one, and those tasks stay since they end last."""
+    model = Kinds()
+    model.begin(
+        form="hourly timer",
+        scales=True,
+        declared=True,
+        action="pause",
+        order="stop-first",
+        replicas=(1, 2, 1),
+        in_flight=2,
+        everybody=True,
+        lags=False,
+        waves=(("b",),),
+    )
+    model.deadlines_are_suspended()
+    model.falls_ill(name="b")
+    model.a_node_dies(node="n2")
+    model.a_late_crash(path="key", after=3, seconds=14)
+    model.a_node_dies(node="n3")
+    model.time_passes(times=3)
+    model.away(times=2)
+    model.a_node_comes_back(node="n2")
+    model.a_node_comes_back(node="n3")
+    for _ in range(10):
+        model.seconds_pass(1)
+        assert not model.wait_succeeds("db", until_unused=False)

@@ -9,6 +9,7 @@ import pytest
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from tests.model.harness.exits import at_rest, succeeds_within
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch
 from tests.model.judges.promises import ids
@@ -112,6 +113,24 @@ def test_a_label_excuses_no_crash_with_a_short_task_history(limit):
         assert not model.wait_succeeds("db", until_unused=False)
         model.time_passes(1)
         assert not model.wait_succeeds("db", until_unused=False)
+
+
+@pytest.mark.parametrize("limit", [2, 3])
+def test_a_task_on_a_node_that_is_down_excuses_no_crash(limit):
+    """I16: that task counts towards the history limit, and Swarm forgets the later ones."""
+    model = at_rest(replicas=1)
+    model.swarm.keep_history(limit)
+    model.rotate("db", "good")
+    assert succeeds_within(model, 120)
+    model.seconds_pass(int(RECENT_FAILURE_SECONDS))
+    (task,) = model.running(model.ids["a"])
+    model.falls_ill("a")
+    model.a_node_dies(task["NodeID"])
+    model.seconds_pass(20)
+    for _ in range(20):
+        model.wait_writes_the_trigger("db")
+        assert not model.wait_succeeds("db", until_unused=False)
+        model.time_passes(1)
 
 
 def leased_with_a(form):

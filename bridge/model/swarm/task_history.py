@@ -210,6 +210,19 @@ class Slot:
         """
         return max((t.created for t in self.tasks if not secret_ids <= t.secret_ids), default=0.0)
 
+    def since_last_gap(self) -> Slot:
+        """Return the slot without the tasks whose successors Swarm may have forgotten.
+
+        Swarm forgets the task that ended first. So an older task that outlasts its successors, as
+        on a node that is down, stays listed while they are dropped.
+        """
+        tasks = self.tasks
+        ended = (position for position, task in enumerate(tasks) if not task.live)
+        start = min(ended, key=lambda position: tasks[position].seen, default=len(tasks) - 1)
+        while start and _was_created_in_place_of(tasks[start], tasks[start - 1]):
+            start -= 1
+        return Slot(tasks[start:], self.outcomes[start:]) if start else self
+
     def without_reverted_updates(self) -> Slot:
         """Return the slot without the tasks of failed updates that never displaced the old task.
 
@@ -242,6 +255,11 @@ class Slot:
             if task.exited_with_0 and task.created:
                 runs.append(_estimate_run_duration(task, before, after, restart_delay))
         return runs
+
+
+def _was_created_in_place_of(task: Task, older: Task) -> bool:
+    """Return whether Swarm created a task as it told an older one to stop, which has not ended."""
+    return older.live and older.should_stop and task.created <= older.written + _CREATED_WITHIN
 
 
 def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Task]:
@@ -384,17 +402,12 @@ class TaskHistory:
         the crashed task was created recently, and not by a change of the service, it probably
         replaced a task that crashed too. The result may be reported, but proves nothing.
         """
-        for slot in self.slots:
+        for slot in self._restarted_slots():
             if slot.outcomes != (TaskOutcome.CRASHED, None):
                 continue
             crashed = slot.tasks[0]
             expires_at = crashed.created + RECOVERY_PERIOD
-            is_restart = self._is_restart(crashed)
-            if (
-                is_restart
-                and now < expires_at
-                and not self._rules_out_forgotten_crash(crashed, now)
-            ):
+            if now < expires_at and not self._rules_out_forgotten_crash(crashed, now):
                 return FailureLoop(crashed, expires_at)
         return None
 
@@ -403,13 +416,18 @@ class TaskHistory:
         service = self.service
         if service.update in UPDATE_IN_PROGRESS:
             return
-        for slot in self.slots:
-            if slot.outcomes not in _TRUNCATED_CRASH_HISTORIES or not self._is_restart(
-                slot.tasks[0]
-            ):
-                continue
-            if not self._rules_out_forgotten_crash(slot.tasks[0], now):
+        for slot in self._restarted_slots():
+            is_truncated = slot.outcomes in _TRUNCATED_CRASH_HISTORIES
+            if is_truncated and not self._rules_out_forgotten_crash(slot.tasks[0], now):
                 yield slot.tasks[0]
+
+    def _restarted_slots(self) -> Iterator[Slot]:
+        """Yield the slots whose history since its last gap begins with a restart, cut to that."""
+        for slot in self.slots:
+            if self._is_restart(slot.tasks[-1]):
+                known = slot.since_last_gap()
+                if self._is_restart(known.tasks[0]):
+                    yield known
 
     def _is_restart(self, task: Task) -> bool:
         """Return whether a task was created well after the service's last change, as a restart."""
@@ -618,11 +636,15 @@ class TaskHistory:
             return
         is_updated = service.update in UPDATE_IN_PROGRESS
         for slot in self.slots:
+            young = [t for t in slot.tasks if now - t.created < RECOVERY_PERIOD and t.live]
+            if not young:
+                continue
+            known = slot.since_last_gap()
             is_explained = is_updated or any(
-                self._rules_out_forgotten_crash(t, now) for t in slot.tasks
+                self._rules_out_forgotten_crash(t, now) for t in known.tasks
             )
-            if not is_explained or self._may_have_forgotten_crashes(slot, now):
-                yield from (t for t in slot.tasks if t.live and now - t.created < RECOVERY_PERIOD)
+            if not is_explained or self._may_have_forgotten_crashes(known, now):
+                yield from young
 
     def _may_have_forgotten_crashes(self, slot: Slot, now: float) -> bool:
         """Return whether a slot has just had a crash, and Swarm may no longer list earlier crashes.

@@ -15,6 +15,7 @@ from tests.support.builders import NOW, service_of, task_of
 
 API = service_of("api", "db_v2", update_started=NOW - 3600)
 CRASH = {"state": "failed", "error": "task: non-zero exit (1)"}
+STRANDED = {"state": "running", "lost": True}
 NO_IMAGE = {"state": "rejected", "error": "No such image: shop"}
 
 
@@ -135,6 +136,28 @@ def test_an_update_may_have_displaced_the_crashes_before_a_single_one(update, ol
     service = replace(API, update=update, written=NOW - 3)
     tasks = [ended(oldest, state="shutdown"), ended(4, **CRASH), running(2)]
     assert any(TaskHistory.of(service, tasks).tasks_that_may_hide_crashes(NOW)) != is_explained
+
+
+@pytest.mark.parametrize(
+    ("old", "since"),
+    [
+        ({**STRANDED, "written": NOW - 30}, []),
+        ({**STRANDED, "written": NOW - 30}, [ended(4, **CRASH)]),
+        ({"state": "shutdown"}, [ended(4, **CRASH)]),
+    ],
+    ids=["node down, limit of 2", "node down", "node back"],
+)
+def test_a_task_that_outlasts_its_successors_does_not_show_how_they_ended(old, since):
+    tasks = [ended(1, created=NOW - 3600, **old), *since, running(2)]
+    assert list(TaskHistory.of(API, tasks).tasks_that_may_hide_crashes(NOW)) == [running(2)]
+
+
+def test_the_loss_of_two_nodes_explains_the_tasks_that_replace_theirs():
+    first = ended(40, created=NOW - 3600, **STRANDED)
+    second = ended(2, created=NOW - 40, **STRANDED)
+    history = TaskHistory.of(API, [first, second, running(2)])
+    assert not any(history.tasks_that_may_hide_crashes(NOW))
+    assert not any(history.restarts_of_forgotten_tasks(NOW))
 
 
 def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
