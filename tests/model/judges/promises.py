@@ -134,7 +134,8 @@ class Promises(CrashLoops):
                 after["TaskTemplate"],
                 history,
                 self._is_rollback(service_id, had, gets),
-                mends_fault=self._mends_fault(service_id, had, gets),
+                mends_fault=self._mends_fault(service_id, had, gets)
+                or self._has_yet_to_recover(service_id),
                 brings=gets - had,
             )
 
@@ -185,6 +186,13 @@ class Promises(CrashLoops):
     def _is_down(self, service_id: str) -> bool:
         return not self.running(service_id) and self._has_failed_tasks(service_id)
 
+    def _has_yet_to_recover(self, service_id: str) -> bool:
+        """Return whether no task has outlasted its Monitor, as just after the start of a repair."""
+        monitor = self.swarm.service(service_id)["Spec"]["UpdateConfig"]["Monitor"] / 1e9
+        starts = (parse_seconds(task["UpdatedAt"]) for task in self.running(service_id))
+        is_steady = any(self.clock() - start >= monitor for start in starts)
+        return not is_steady and self._has_failed_tasks(service_id)
+
     def _has_failed_tasks(self, service_id: str) -> bool:
         return any(map(self.swarm.has_failed, self.swarm.tasks([service_id])))
 
@@ -214,10 +222,23 @@ class Promises(CrashLoops):
         for new in (versions[i] for i in after - before):
             own = self.look().versions_of("default", new.secret)
             had_it = any(version.good or version.finished_rollout_to(service_id) for version in own)
-            is_missing = had_it and before.isdisjoint(version.id for version in own)
+            needs_it = had_it or self._has_looping_slot(service_id)
+            is_missing = needs_it and before.isdisjoint(version.id for version in own)
             if is_missing or (new.has_failed and self._has_failed_tasks(service_id)):
                 return True
         return False
+
+    def _has_looping_slot(self, service_id: str) -> bool:
+        """Return whether a slot has failed twice, and no task has stayed up in it since."""
+        failures = Counter(
+            task.get("Slot")
+            for task in self.swarm.tasks([service_id])
+            if self.swarm.has_failed(task) or task["Status"]["State"] == "rejected"
+        )
+        for task in self.running(service_id):
+            if self.clock() - parse_seconds(task["UpdatedAt"]) >= QUIET_MINUTE:
+                del failures[task.get("Slot")]
+        return any(count > 1 for count in failures.values())
 
     def _fails_in_every_slot(self, service_id: str) -> bool:
         """Return whether no task is healthy, although one may be between two crashes."""
