@@ -15,7 +15,8 @@ TaskHistory.failure_loop_to_report  Two failures in one    last 10 min,    Repor
                                     slot, on the secrets   since the       A missing file, or a
                                     now in the spec.       latest update   retired version that an
                                                                            operator chose, then
-                                                                           counts as damage. A
+                                                                           counts as damage until
+                                                                           all tasks stay up. A
                                                                            loop just before an
                                                                            update can excuse its
                                                                            version.

@@ -101,8 +101,15 @@ def removed_version_ids_still_referenced(target: SecretTarget, swarm: SwarmView)
 
 
 def are_tasks_failing_repeatedly(service: Service, context: Context) -> bool:
-    """Return whether tasks fail again and again on a service's present spec."""
-    return context.swarm.history_of(service).failure_loop_to_report(context.now) is not None
+    """Return whether tasks fail again and again on a service's present spec.
+
+    The status reports a loop for longer. But a repair passes windows, approvals and
+    ``max_in_flight``, so the loop is over here as soon as all tasks have stayed up.
+    """
+    history = context.swarm.history_of(service)
+    if history.failure_loop_to_report(context.now) is None:
+        return False
+    return len(history.tasks_that_have_stayed_up(context.now)) < service.desired_tasks
 
 
 def _is_back_on_hand_made_secret(

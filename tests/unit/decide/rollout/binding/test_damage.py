@@ -304,3 +304,13 @@ def test_nobody_chooses_a_dead_credential():
     world = leased_world([generation_secret(1, labels=ENDED), generation_secret(2)], [ROLLED_BACK])
     assert damage_in(world, desired) == SpecDamage.RETIRED_VERSION
     assert CHOSEN not in marks(plan_of(desired, world))
+
+
+@pytest.mark.parametrize(("up_for", "names"), [(5, ["db_v1"]), (120, [])])
+def test_a_first_file_passes_no_closed_window_once_the_service_has_recovered(up_for, names):
+    api = service_of("api", update_started=NOW - 3600)
+    started = {"slot": 1, "created": NOW - up_for, "seen": NOW - up_for}
+    crash = {**started, "state": "failed", "desired_state": "shutdown", "created": NOW - 200}
+    tasks = [task_of(api, number=n, **crash) for n in (1, 2)] + [task_of(api, number=3, **started)]
+    world = world_of(document(1), [secret_of(1, labels=GOOD)], [api], tasks)
+    assert sent(desired_of("api", rollout=OUTSIDE_WINDOW), world) == names
