@@ -195,3 +195,28 @@ def test_an_engine_restart_does_not_revive_old_crashes(tmp_path, own_swarm, vaul
         wait(lab, "--until", "unused", "--timeout", "3m")
         for line in bridge.lines("state")[earlier_lines:]:
             assert line["state"] != "Degraded" or "0 of 1" in line["message"]
+
+
+def test_a_task_on_a_node_that_is_down_hides_no_crash_loop(tmp_path, nodes, vault):
+    """It keeps its place in the history, so Swarm lists only one crash of its successors."""
+    manager = nodes.engine(nodes.managers[0])
+    with closing(Lab(tmp_path, manager, vault)) as lab, manager.task_history(3):
+        start(lab, ["--constraint=node.role==worker", IMAGE], crashing(after=20))
+        lab.rotate("key")  # the leader looks at the tasks of a new version every few seconds
+        wait(lab, "--until", "running")
+        (first,) = manager.tasks(lab.name("api"))
+        nodes.kill(nodes.name_of(first["NodeID"]))
+        try:
+            begin_outage(lab)
+            started = set()
+
+            def runs_after_two_crashes():
+                started.update(task["ID"] for task in tasks_in_state(lab, "api", "running"))
+                return len(started) > 3
+
+            eventually(runs_after_two_crashes)
+
+            assert wait(lab, "--until", "running", "--timeout", "5s", code=None)[0] != 0
+            assert lab.status(code=3)["key"]["reason"] == "ServiceUnhealthy"
+        finally:
+            nodes.restore_all_nodes()
