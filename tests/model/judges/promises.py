@@ -188,7 +188,7 @@ class Promises(CrashLoops):
 
     def _has_yet_to_recover(self, service_id: str) -> bool:
         """Return whether no task has outlasted its Monitor, as just after the start of a repair."""
-        monitor = self.swarm.service(service_id)["Spec"]["UpdateConfig"]["Monitor"] / 1e9
+        monitor = _monitor_of(self.swarm.service(service_id))
         starts = (parse_seconds(task["UpdatedAt"]) for task in self.running(service_id))
         is_steady = any(self.clock() - start >= monitor for start in starts)
         return not is_steady and self._has_failed_tasks(service_id)
@@ -297,7 +297,7 @@ class Promises(CrashLoops):
         return not self._has_outlasted_monitor(raw)
 
     def _has_outlasted_monitor(self, raw: Json) -> bool:
-        monitor = raw["Spec"]["UpdateConfig"]["Monitor"] / 1e9
+        monitor = _monitor_of(raw)
         ages = [self.clock() - parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
         return sum(age >= monitor for age in ages) >= replicas_of(raw)
 
@@ -366,6 +366,11 @@ class Promises(CrashLoops):
         """Return the labels of the state config."""
         config = self.swarm.config(state_config_name("default"))
         return config["Spec"]["Labels"] if config else {}
+
+
+def _monitor_of(raw: Json) -> float:
+    """Return the seconds of a service's Monitor; Swarm's default if its spec has none."""
+    return raw["Spec"].get("UpdateConfig", {}).get("Monitor", 5e9) / 1e9
 
 
 def ids(spec: Json | None) -> frozenset[str]:
