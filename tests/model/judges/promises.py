@@ -52,6 +52,7 @@ class Promises(CrashLoops):
         self.in_flight: dict[str, Update] = {}
         self._down_at_tick: set[str] = set()
         self._finished_versions: set[str] = set()
+        self._given: dict[str, set[str]] = {}  # the secrets in each service's latest update
         self.swarm.seen_update = self.verdicts.kept(self._judge_update)
         self.swarm.seen_removal = self.verdicts.kept(self.a_version_is_removed)
 
@@ -138,6 +139,7 @@ class Promises(CrashLoops):
                 or self._has_yet_to_recover(service_id),
                 brings=gets - had,
             )
+        self._given[service_id] = {versions[i].secret for i in gets}
 
     def version_ids(self, secret_ids: Iterable[str]) -> frozenset[str]:
         """Return the ids of some Docker secrets, with each alias replaced by its version."""
@@ -222,8 +224,12 @@ class Promises(CrashLoops):
         for new in (versions[i] for i in after - before):
             own = self.look().versions_of("default", new.secret)
             had_it = any(version.good or version.finished_rollout_to(service_id) for version in own)
-            needs_it = had_it or self._has_looping_slot(service_id)
+            was_given = new.secret in self._given.get(service_id, ())
+            needs_it = had_it or was_given or self._has_looping_slot(service_id)
             is_missing = needs_it and before.isdisjoint(version.id for version in own)
+            is_withdrawn = any(v.deletion for v in own if v.id in before and v.order < new.order)
+            if is_withdrawn and any(v.good and v.id not in before for v in own):
+                return True  # a deploy has brought back a value that may be revoked
             if is_missing or (new.has_failed and self._has_failed_tasks(service_id)):
                 return True
         return False
