@@ -336,12 +336,17 @@ class Promises(CrashLoops):
 
     def crash_loops_run_out(self) -> None:
         """I16: success is due only once a full read shows that no task has failed for a minute."""
-        failed = (task for task in self.swarm.tasks() if self.swarm.has_failed(task))
+        failed = filter(self._looks_failed, self.swarm.tasks())
         latest = max((parse_seconds(task["UpdatedAt"]) for task in failed), default=0.0)
         left = latest + QUIET_MINUTE + FULL_READ + LONGEST_PAUSE - self.clock()
         if left > 0:
             self.seconds_pass(int(left))
             self.cycles_come_to_rest()
+
+    def _looks_failed(self, task: Json) -> bool:
+        """Return whether a task has failed, or has exited with 0 as an unhealthy one may."""
+        is_checked = "Healthcheck" in task["Spec"]["ContainerSpec"]
+        return self.swarm.has_failed(task) or (is_checked and task["Status"]["State"] == "complete")
 
     def idle_cycles_write_nothing(self, seconds: int) -> None:
         """I5: before and after a restart. Only the label of a resolved problem may be removed."""
