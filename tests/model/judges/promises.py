@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from bridge.model.reasons import State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds
-from bridge.model.versions.labels import GOOD, NO_TASK, REFUSED_WRITE, ROLL, WAS_UP, WOKEN
+from bridge.model.versions.labels import COPY, GOOD, NO_TASK, REFUSED_WRITE, ROLL, WAS_UP, WOKEN
 from bridge.model.versions.names import state_config_name
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step
@@ -356,10 +356,13 @@ class Promises(CrashLoops):
         self.restart()
         self.seconds_pass(seconds)
         written = self.swarm.writes[writes:]
-        assert self.secret_labels() <= labels
+        changed = labels ^ self.secret_labels()
+        own = {(name, label, text) for name, label, text in changed if not label.startswith(COPY)}
+        assert own <= labels
+        assert own or not changed  # a copy changes only with its original
         # An outage is over only when a task has outlived its health check, which may take minutes.
-        for name, label, _ in labels - self.secret_labels():
-            assert label.startswith((WAS_UP, NO_TASK)), (name, label)
+        for name, label, _ in changed & labels:
+            assert label.startswith((WAS_UP, NO_TASK, COPY)), (name, label)
             if f"label {name}" in written:  # one write may remove several
                 written.remove(f"label {name}")
         dropped = state.keys() - self.state_labels().keys()
