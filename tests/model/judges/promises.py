@@ -186,6 +186,11 @@ class Promises(CrashLoops):
                 self._finished_versions |= self.version_ids(ids(raw["Spec"]))
 
     def _is_down(self, service_id: str) -> bool:
+        """Return whether no task runs after a failure, or all have exited and none follows."""
+        tasks = self.swarm.tasks([service_id])
+        states = {task["Status"]["State"] for task in tasks}
+        if "complete" in states and all(map(has_finished, tasks)):
+            return True
         return not self.running(service_id) and self._has_failed_tasks(service_id)
 
     def _has_yet_to_recover(self, service_id: str) -> bool:
