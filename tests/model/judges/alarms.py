@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from bridge.errors import Exit
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.report.status.exits import exit_code
 from tests.model.harness.bench import LONGEST_PAUSE
@@ -55,11 +55,26 @@ class Alarms(LeasedMachine):
             (service, version.docker_name, self._may_wait(service, version, lost))
             for service, version in self._held_credentials()
             if version.secret not in alarmed and self._is_in_danger(version)
+            if not self._is_stuck_behind_alarm(service, version, alarmed, plan)
         ]
         self._silent_since = {key: self._silent_since.get(key, now) for key in silent}
         for (service, name, may_wait), since in self._silent_since.items():
             limit = RECOVERY if may_wait else REACTION
             assert now - since <= limit, f"{service} loses {name} without an alarm: {plan.holds}"
+
+    def _is_stuck_behind_alarm(
+        self, service: str, version: SecretVersion, alarmed: set[str], plan: Plan
+    ) -> bool:
+        """Return whether only old tasks have a credential, since new ones fail on another secret.
+
+        That secret must have the alarm, and this one must be reported as degraded.
+        """
+        view = self.look()
+        in_spec = view.service_by_name[service].secret_ids
+        secrets = {view.version_by_id[i].secret for i in in_spec if i in view.version_by_id}
+        states = {condition.name: condition.state for condition in plan.conditions}
+        is_reported = states.get(version.secret) == State.DEGRADED
+        return version.id not in in_spec and is_reported and not secrets.isdisjoint(alarmed)
 
     def _held_credentials(self) -> Iterator[tuple[str, SecretVersion]]:
         """Yield each service with the generations that its tasks have, or would start with."""
