@@ -1,11 +1,5 @@
 """Rotates Docker Swarm secrets from HashiCorp Vault or OpenBao."""
 
-import sys
-
-from bridge.former_paths import FormerPaths
-
-sys.meta_path.append(FormerPaths())  # asked last, about paths that Python has not found
-
 __version__ = "0.10.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""
 

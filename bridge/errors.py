@@ -34,8 +34,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import IntEnum
 
-from bridge.released import keep_former_names
-
 
 class Exit(IntEnum):
     """Exit codes of the command line. If several apply, the highest is used."""
@@ -277,6 +275,3 @@ class NotGranted(SwarmRefused):
 
 ELECTION_ERRORS = (SwarmUnreachable, AnswerLost)
 """The errors that a request can raise while the swarm's managers elect a leader."""
-
-
-keep_former_names(__name__)

@@ -89,7 +89,6 @@ from bridge.model.versions.labels import (
     WOKEN,
     origin_of,
 )
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback
 from bridge.servers.label_writes import (
@@ -573,6 +572,3 @@ def _failure_reason(error: BridgeError) -> Reason:
 def _has_secret_name_ignoring_case(raw: dict[str, object], name: str) -> bool:
     spec = raw.get("Spec")
     return isinstance(spec, dict) and str(spec.get("Name")).lower() == name.lower()
-
-
-keep_former_names(__name__)

@@ -33,7 +33,6 @@ from bridge.model.versions.labels import (
     UNUSED,
     WOKEN,
 )
-from bridge.released import keep_former_names
 from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
@@ -243,6 +242,3 @@ def _spec_names_any_alias(spec: Mapping[str, Any], aliases: Collection[Alias]) -
     container = (spec.get("TaskTemplate") or {}).get("ContainerSpec") or {}
     secret_ids = {reference["SecretID"] for reference in container.get("Secrets") or ()}
     return any(alias.id in secret_ids for alias in aliases)
-
-
-keep_former_names(__name__)

@@ -19,7 +19,6 @@ from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import REMADE
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 
@@ -136,6 +135,3 @@ def _content_dates_before_resync(
     if recreated:
         for file in data:
             yield file, recreated.files.get(file, recreated.created)
-
-
-keep_former_names(__name__)

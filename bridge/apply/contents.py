@@ -17,7 +17,6 @@ from bridge.model.stored.docker_secret import (
     labels_for_extra_file,
 )
 from bridge.model.versions.labels import SAME_BUT_FOR_NEWLINE, SAME_BYTES, UNCHANGED
-from bridge.released import keep_former_names
 from bridge.servers.swarm.writable import WritableSwarm
 
 FileContents = Mapping[str, Concealed]
@@ -142,6 +141,3 @@ def _secret_ids_equal_except_newline(
         ]
         if not all(comparer.has_same_bytes(stored[file], file) for file in files):
             yield from (stored[file].id for file in files)
-
-
-keep_former_names(__name__)

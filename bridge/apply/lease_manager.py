@@ -51,7 +51,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.labels import RETIRING, VersionOrigin, identity_labels, origin_of
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
-from bridge.released import keep_former_names
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm.writable import WritableSwarm
@@ -475,6 +474,3 @@ class LeaseManager:
                 except_ids=same_password if action.even_used else (),
             ),
         )
-
-
-keep_former_names(__name__)

@@ -28,7 +28,6 @@ from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.swarm.writable import WritableSwarm
 
@@ -114,6 +113,3 @@ class SecretRemover:
             return Outcome(action, Result.MOVED, "something refers to it again")
         self._swarm.remove_secret(file.id)
         return Outcome(action, Result.DONE)
-
-
-keep_former_names(__name__)

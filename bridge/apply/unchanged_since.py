@@ -16,7 +16,6 @@ from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 
@@ -82,6 +81,3 @@ def _vault_version_has_content(
     except (VaultError, ContentRefused):
         return False  # this must never hold up a rotation
     return bool(files) and all(files[file].reveal() == data[file].reveal() for file in data)
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 
 def hold_message_with_adoption_advice(
@@ -48,6 +47,3 @@ def hold_message_with_adoption_advice(
     docker_secret = view.secret_by_id.get(hand_made[0].secret_id)
     warning = warning_that_deploy_undoes_adoption(docker_secret) if docker_secret else None
     return f"{message}. But first edit the stack: {warning}" if warning else message
-
-
-keep_former_names(__name__)

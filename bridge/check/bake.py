@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import ceil
 
-from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import DEFAULT_BAKE, Rollout
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.health_check import seconds_until_health_check_fails
 from bridge.model.swarm.service import Service
+from bridge.model.text.times import duration_text
 from bridge.setup.advice import Json, health_check_of
 
 

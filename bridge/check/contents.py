@@ -28,7 +28,6 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.read import read_vault_view
-from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -222,6 +221,3 @@ def _finding_for_refused_content(
 
 def _finding_for_held_secrets(secrets: SecretsByConfigKey, reason: str, message: str) -> Finding:
     return Finding(Level.ERROR, ", ".join(secrets), f"{reason}: {message}", Exit.HELD)
-
-
-keep_former_names(__name__)

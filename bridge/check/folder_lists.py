@@ -12,10 +12,10 @@ from bridge.check.estimate import (
     suggest_setting_to_lower_load,
 )
 from bridge.errors import Exit, VaultError, VaultRefused
-from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.text.times import duration_text
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList, Unreadable
@@ -23,7 +23,6 @@ from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
 from bridge.observe.vault.pace import PollLoad, poll_periods_for
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import counted
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -163,6 +162,3 @@ def _finding_for_polling_by_path(
         )
         message += missing_rules_suffix(*rules)
     return Finding(Level.NOTE, "vault", message)
-
-
-keep_former_names(__name__)

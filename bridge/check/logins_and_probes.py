@@ -9,7 +9,6 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import probe_for
 from bridge.model.reporting.findings import Finding, Level
-from bridge.released import keep_former_names
 from bridge.servers.database_login import has_driver, why_database_is_unreachable
 from bridge.servers.probe_attempt import ProbeAttempt
 
@@ -65,6 +64,3 @@ def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]
                 yield Finding(Level.ERROR, where, f"{name} does not pass: {failure}", Exit.HELD)
             else:
                 yield Finding(Level.OK, where, f"{name} passes")
-
-
-keep_former_names(__name__)

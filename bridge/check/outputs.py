@@ -13,7 +13,6 @@ from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
-from bridge.released import keep_former_names
 from bridge.report.policy.rules import signing_rules
 from bridge.report.vault_status.rules import status_writer_rules
 from bridge.servers.receiver import url_warnings
@@ -153,6 +152,3 @@ def check_status_can_be_written_to_vault(
     yield from (Finding(Level.ERROR, _STATUS_KEY, problem, Exit.HELD) for problem in problems)
     if not problems:
         yield Finding(Level.OK, _STATUS_KEY, f"the bridge may write its status to {folder}")
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.observe.vault.requests import PERIOD, read_kv_version_metadata
-from bridge.released import keep_former_names
 from bridge.report.vault_status.requests import request_reader_rules
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
@@ -51,6 +50,3 @@ def check_access_to_requests_in_vault(
     if settings.status is None:
         message = "requesters without access to Docker see no answer: set `vault.status` too"
         yield Finding(Level.WARNING, _KEY, message)
-
-
-keep_former_names(__name__)

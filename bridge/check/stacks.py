@@ -9,7 +9,6 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 from bridge.setup.advice import message_that_deploy_restarts_service_again
 
 
@@ -75,6 +74,3 @@ def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         for name, aliases in aliases_by_service(desired, view).items():
             if not view.service_by_name[name].runs_to_completion:
                 yield Finding(Level.NOTE, name, message_that_deploy_restarts_service_again(aliases))
-
-
-keep_former_names(__name__)

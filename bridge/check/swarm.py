@@ -50,7 +50,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import read_swarm_view
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.setup.advice import (
@@ -515,6 +514,3 @@ def _host_ports(spec: Json) -> list[str]:
         for port in ports
         if port.get("PublishMode") == "host" and port.get("PublishedPort")
     ]
-
-
-keep_former_names(__name__)

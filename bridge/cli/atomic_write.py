@@ -7,8 +7,6 @@ from pathlib import Path
 
 import click
 
-from bridge.released import keep_former_names
-
 
 def file_has_content(file: Path, data: bytes) -> bool:
     """Return whether a file exists with exactly this content."""
@@ -44,6 +42,3 @@ def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
 
 def _write_error(file: Path, error: OSError) -> click.UsageError:
     return click.UsageError(f"{file}: cannot be written ({error.strerror})")
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, NoReturn
 import click
 
 from bridge.cli.shared import Options, command, console, print_json
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.check import Finding
@@ -96,6 +95,3 @@ def _with_config_file_and_line(finding: Finding, source: YamlSource) -> Finding:
     """Add to a finding the file and line of the configuration key that it concerns."""
     file, line = source.file_and_line(finding.where)
     return replace(finding, place=(file, line)) if line else finding
-
-
-keep_former_names(__name__)

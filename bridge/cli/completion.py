@@ -16,7 +16,6 @@ import click
 from click.shell_completion import CompletionItem, get_completion_class
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -130,6 +129,3 @@ def _mirrored_secret_names(configuration: Configuration) -> set[str]:
     origins = [origin for secret_labels in labels if (origin := origin_of(secret_labels))]
     instance = configuration.desired.instance
     return {origin.secret for origin in origins if origin.instance == instance}
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from bridge.cli.output import say
 from bridge.errors import SwarmError
-from bridge.released import keep_former_names
 from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
@@ -204,6 +203,3 @@ def with_stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Fin
         deployment = Deployment(engine, Launcher.of(os.environ), config)
         findings = [with_network_hint_if_unreachable(finding, deployment) for finding in findings]
         return [*findings, *check_stack(deployment, config)]
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ import click
 
 from bridge.cli.shared import STDIO, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -152,6 +151,3 @@ def vault_source_reader(configuration: Configuration) -> Callable[[Sequence[Sour
             return read_vault_view(vault, ReadUnits(sources), time.time())
 
     return ask
-
-
-keep_former_names(__name__)

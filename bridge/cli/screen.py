@@ -15,7 +15,6 @@ from rich.text import Text
 
 from bridge.decide.status.advice_facts import settings_already_configured
 from bridge.encode.console import TextConsole
-from bridge.released import keep_former_names
 from bridge.report.terminal.live_lines import live_lines, name_column_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, updated_progress
 from bridge.report.terminal.rows import DONE, HELD, print_wrapped
@@ -199,6 +198,3 @@ class Screen:
 
 _TRUNCATING_TERMINALS = {"XTERM_VERSION", "STY"}
 """Variables that identify xterm and GNU screen, which cut long lines instead of wrapping."""
-
-
-keep_former_names(__name__)

@@ -22,7 +22,6 @@ from bridge.cli.launched import prepare_launched_command
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime import logs
 from bridge.runtime.system import is_linux
 
@@ -433,6 +432,3 @@ def console(*, stderr: bool = False) -> Console:
 def print_json(document: dict[str, Any]) -> None:
     """Print a JSON document to stdout."""
     click.echo(encode.json_text(document, 2))
-
-
-keep_former_names(__name__)

@@ -11,14 +11,7 @@ from bridge.config.load import (
 __all__ = [
     "Configuration",
     "SwarmOnlyConfig",
-    "SwarmPart",
     "json_schema",
     "load",
     "load_instance_and_docker_settings",
-    "load_swarm",
 ]
-
-
-# Former names, which are released.
-load_swarm = load_instance_and_docker_settings
-SwarmPart = SwarmOnlyConfig

@@ -12,7 +12,6 @@ from pydantic import ValidationError
 from bridge.config.secrets import Lease
 from bridge.keys.base import Model
 from bridge.keys.values import Digits, Mode
-from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.validation import as_mapping
 
@@ -83,6 +82,3 @@ def _drop_empty_sections(data: dict[str, Any]) -> None:
             for files in services.values():
                 if isinstance(files, list):
                     files[:] = [{} if file is None else file for file in files]
-
-
-keep_former_names(__name__)

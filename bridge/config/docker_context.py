@@ -9,7 +9,6 @@ from hashlib import sha256
 from pathlib import Path
 
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 _TLS_FILES = {"ca_file": "ca.pem", "cert_file": "cert.pem", "key_file": "key.pem"}
@@ -72,6 +71,3 @@ def _docker_host_and_tls_settings(host: str, certificates: Path | None) -> dict[
 def _context_error(origin: str, problem: str) -> ConfigError:
     message = f"{problem}; see `docker context ls`, or set `docker.host`"
     return ConfigError((ConfigProblem(origin, 0, "docker.host", message),))
-
-
-keep_former_names(__name__)

@@ -12,8 +12,7 @@ from typing import Any
 
 from bridge.config.schema import document_model
 from bridge.keys.base import Model
-from bridge.keys.durations import duration_text
-from bridge.released import keep_former_names
+from bridge.model.text.times import duration_text
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 
@@ -118,6 +117,3 @@ def _alternative_schemas(schema: dict[str, Any], node: dict[str, Any]) -> list[d
             for alternative in _alternative_schemas(schema, option)
         ]
     return [node]
-
-
-keep_former_names(__name__)

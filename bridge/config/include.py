@@ -16,7 +16,6 @@ from typing import Any
 from bridge.config.yaml_file import YamlDocument, read
 from bridge.config.yaml_parser import MAX_VALUES, Key
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.released import keep_former_names
 
 _INCLUDABLE_KEYS = ("secrets", "trees")
 
@@ -122,6 +121,3 @@ def _drop_x_prefixed_keys(data: dict[str, Any]) -> None:
     """Remove top-level ``x-...`` keys, which as in Compose only hold YAML anchors."""
     for key in [key for key in data if key.startswith("x-")]:
         del data[key]
-
-
-keep_former_names(__name__)

@@ -71,7 +71,6 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.configuration.window import Window
 from bridge.model.versions.names import docker_base_name_of_file
-from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.kv.source import KvPath
 from bridge.sources.validation import as_mapping
@@ -520,6 +519,3 @@ def _build_notification_receiver(
         schemes=tuple(notify.schemes),
         hosts=tuple(notify.hosts),
     )
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from bridge.config.include import read_with_includes
 from bridge.config.load import fill_from_environment
 from bridge.encode.yaml import Dumper, dump
 from bridge.keys.written import IntWithYamlText
-from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -100,6 +99,3 @@ def with_file_modes_as_strings(value: Any, key: str = "") -> Any:
     if isinstance(value, list):
         return [with_file_modes_as_strings(item) for item in value]
     return value.text if key == "mode" and isinstance(value, IntWithYamlText) else value
-
-
-keep_former_names(__name__)

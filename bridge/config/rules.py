@@ -17,14 +17,14 @@ from bridge.config.yaml_file import YamlDocument
 from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
-from bridge.keys.durations import duration, duration_text
+from bridge.keys.durations import duration
 from bridge.keys.values import docker_host, is_plain_http_to_remote_host
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
 from bridge.model.swarm.service import mount_path_of, short_target
+from bridge.model.text.times import duration_text
 from bridge.model.versions.names import MAX_NAME, docker_base_name_of_file
-from bridge.released import keep_former_names
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
@@ -539,6 +539,3 @@ _RULES = (
     conflicting_service_keys,
     reserved_path_errors,
 )
-
-
-keep_former_names(__name__)

@@ -42,7 +42,6 @@ from bridge.model.configuration.auth.approle import AppRole
 from bridge.model.configuration.auth.cert import CertLogin
 from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.configuration.auth.token_file import TokenFile
-from bridge.released import keep_former_names
 from bridge.sources.kind import AnyKind
 from bridge.sources.validation import ValidationErrors, as_mapping
 
@@ -529,6 +528,3 @@ def document_model(source_kinds: tuple[AnyKind, ...]) -> type[Document]:
         __doc__=Document.__doc__,
         secrets=(dict[Name, secret], {}),
     )
-
-
-keep_former_names(__name__)

@@ -32,7 +32,6 @@ from bridge.keys.values import (
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from bridge.model.versions.names import is_valid_alias, is_valid_name
-from bridge.released import keep_former_names
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
 from bridge.sources.validation import ValidationErrors, as_mapping
@@ -424,6 +423,3 @@ class Tree(Model):
     alias: bool | None = None
     """As for one secret; each has its own name. For a stack's first deploy the alias must exist
     already, so set `mirror: always`."""
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.model.configuration.auth import METHODS
 from bridge.model.text.suggestions import closest_name
-from bridge.released import keep_former_names
 
 _MESSAGES = {
     "missing": "it is needed",
@@ -83,6 +82,3 @@ def _message_for_pydantic_error(key: Key, error_type: str, detail: Any) -> str:
     return (
         _MESSAGES[error_type].format_map(context) if error_type in _MESSAGES else str(detail["msg"])
     )
-
-
-keep_former_names(__name__)

@@ -15,7 +15,6 @@ import yaml
 
 from bridge.config.yaml_parser import BRACES_HINT, TOO_DEEP, Key, Parser, YamlRefused
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import NotText, read_text
 
 
@@ -191,6 +190,3 @@ def _without_quoted_file_text(problem: str) -> str:
     if problem.startswith(("did not find expected", "could not find expected")):
         return problem  # quotes YAML's own punctuation
     return problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from typing import Any
 import yaml
 
 from bridge.keys.written import IntWithYamlText
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import MAX_FILE_BYTES, MIB
 
 Key = tuple[str | int, ...]
@@ -218,6 +217,3 @@ def _children(value: Any) -> Iterator[tuple[str | int, Any]]:
         yield from value.items()
     elif isinstance(value, list):
         yield from enumerate(value)
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 STATE_LOST_MESSAGE = "the Docker config that records pauses and approvals is gone"
 
@@ -147,6 +146,3 @@ def hold_for_backoff(name: str, service: str, backoff: Backoff) -> Hold:
         until=backoff.until,
         waits=backoff.passes,
     )
-
-
-keep_former_names(__name__)

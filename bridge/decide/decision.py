@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 
 from bridge.model.cycle.actions import Action, Chain
 from bridge.model.cycle.conditions import Hold
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -74,6 +73,3 @@ def each_action_in_own_chain(*actions: Action | None) -> tuple[Chain, ...]:
     skipped.
     """
     return tuple((action,) for action in actions if action is not None)
-
-
-keep_former_names(__name__)

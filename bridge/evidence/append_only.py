@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from bridge.evidence.log_files import is_compressed, open_log
-from bridge.released import keep_former_names
 
 _MODE = 0o640
 _TAIL_BYTES = 1 << 20
@@ -135,6 +134,3 @@ def _parse_records_newest_first(lines: list[bytes]) -> list[dict[str, Any]]:
             if isinstance(parsed, dict):
                 records.append(parsed)
     return records
-
-
-keep_former_names(__name__)

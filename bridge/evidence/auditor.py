@@ -47,7 +47,6 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 
 MAX_PENDING_RECORDS = 10_000
@@ -458,6 +457,3 @@ def plan_while_evidence_is_unwritable(plan: Plan, message: str, now: float) -> P
         holds=plan.holds if already_held else (*plan.holds, hold),
         wake_at=wake,
     )
-
-
-keep_former_names(__name__)

@@ -23,7 +23,6 @@ from bridge.evidence.forks import (
     split_chain_and_branches,
 )
 from bridge.model.stored.audit_head import FIRST_PREVIOUS_HASH, AuditHead
-from bridge.released import keep_former_names
 
 Record = Mapping[str, Any]
 
@@ -443,6 +442,3 @@ def _signature_problem(record: Record, check: SignatureCheck, key: str | None) -
             hint="give the public keys of both with `--public-key`",
         )
     return problem
-
-
-keep_former_names(__name__)

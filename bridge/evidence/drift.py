@@ -25,7 +25,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timestamp
-from bridge.released import keep_former_names
 
 BY_OTHERS: Mapping[str, object] = {"kind": "others"}
 
@@ -288,6 +287,3 @@ def _describe_version_change(move: _ServiceVersionChange, view: SwarmView, *, aw
         by_hand = move.service.previous is not None
         message += ": `docker service rollback`" if by_hand else ": Swarm rolled it back"
     return f"{message}, while no bridge led" if away else message
-
-
-keep_former_names(__name__)

@@ -19,7 +19,6 @@ from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, display_name_of_version
-from bridge.released import keep_former_names
 
 _FAILURE_EVENTS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
@@ -495,6 +494,3 @@ def _operator_command_in(record: Record) -> Mapping[str, object]:
     if act == Event.SET_ASIDE and service and asked_by.get("kind") == "operator":
         return {**asked_by, "command": f"{asked_by.get('command', '')} {service}"}
     return asked_by if act == Event.ASKED else {}
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.evidence.validity import ValidityByVersion
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import parse_seconds_or_none
 from bridge.model.versions.overlap import LiveVersions, Overlap, overlaps
-from bridge.released import keep_former_names
 
 _MOVES = frozenset((Event.ROLLING, Event.ROLLING_BACK))
 _OUT_OF_USE = frozenset((Event.UNUSED, Event.PRUNED))
@@ -196,6 +195,3 @@ def _extend_overlap_until_invalid(
             return replace(window, end=None)
         end = max(end, min(later))
     return replace(window, end=end)
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 from bridge.errors import BridgeError, Exit
 from bridge.evidence.chain import UnverifiableSignature
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
@@ -126,6 +125,3 @@ def _is_valid_signature(key: Any, signature: bytes, text: bytes) -> bool:
     except InvalidSignature:
         return False
     return True
-
-
-keep_former_names(__name__)

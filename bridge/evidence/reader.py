@@ -12,7 +12,6 @@ from typing import Any
 
 from bridge.evidence.chain import EvidenceLine, Record, UnreadableLine, is_intact
 from bridge.model.text.times import parse_nanoseconds
-from bridge.released import keep_former_names
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 """Marks a record in any wrapping, also as a string in a log shipper's JSON."""
@@ -188,6 +187,3 @@ def record_time(record: Record) -> float | None:
         return parse_nanoseconds(str(record.get("at"))) / 1e9
     except ValueError:
         return None
-
-
-keep_former_names(__name__)

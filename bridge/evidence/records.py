@@ -31,7 +31,6 @@ from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REQUESTED
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionSubject, event_of, subjects_of
 
 RecordBody = dict[str, Any]
@@ -437,6 +436,3 @@ def _is_timestamp_after(at: str, since: str) -> bool:
         return bool(since) and parse_nanoseconds(at) > parse_nanoseconds(since)
     except ValueError:
         return False
-
-
-keep_former_names(__name__)

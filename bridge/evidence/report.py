@@ -15,7 +15,6 @@ from bridge.model.text.times import duration_text, parse_seconds_or_none, timest
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list, counted
 
 COLUMNS = (
@@ -607,6 +606,3 @@ def _operator_rollback_suffix(rotation: RecordedRotation) -> str:
 
 def _timestamp_or_dash(at: float | None) -> str:
     return "-" if at is None else timestamp(at)
-
-
-keep_former_names(__name__)

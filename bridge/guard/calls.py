@@ -44,7 +44,6 @@ from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import INSTANCE, WOKEN
-from bridge.released import keep_former_names
 
 _ID = re.compile("[a-z0-9]{25}")
 _CONFIG_DATA = base64.b64encode(b"vault-swarm-bridge keeps its data in the labels\n").decode()
@@ -393,6 +392,3 @@ _HANDLERS: dict[rights.PermittedEngineCall, Callable[[_DockerApiRequest], Any]] 
     rights.LABEL_CONFIG: _DockerApiRequest.update_config,
     rights.EVENTS: _DockerApiRequest.events,
 }
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from urllib.parse import urlencode
 from bridge.guard.refusals import EngineError, NoAnswer
 from bridge.model.swarm.engine_rights import GUARD_WITHOUT_ENGINE
 from bridge.model.text.masking import mask_engine_text
-from bridge.released import keep_former_names
 
 TIMEOUT = 30.0
 """Seconds. A manager without a leader answers only after 20 s."""
@@ -89,6 +88,3 @@ def _parse_json_lines(answer: HTTPResponse) -> Iterator[Any]:
     with answer, suppress(OSError, HTTPException, ValueError):
         for line in answer:
             yield json.loads(line)
-
-
-keep_former_names(__name__)

@@ -5,8 +5,6 @@ from __future__ import annotations
 from enum import StrEnum
 from http import HTTPStatus
 
-from bridge.released import keep_former_names
-
 
 class GuardRule(StrEnum):
     """The rule that refuses a request, as the log names it."""
@@ -51,6 +49,3 @@ class OutdatedObject(EngineError):
 
     def __init__(self) -> None:
         super().__init__(HTTPStatus.INTERNAL_SERVER_ERROR, "update out of sequence")
-
-
-keep_former_names(__name__)

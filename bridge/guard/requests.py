@@ -8,7 +8,6 @@ from typing import Any, TypeVar
 from bridge.guard.refusals import GuardRefusal, GuardRule
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 
 _T = TypeVar("_T")
 
@@ -83,6 +82,3 @@ def task_count_in(spec: object) -> int | None:
         if typed_body_field(spec, dict, "Mode", mode).get(key) is not None:
             return typed_body_field(spec, int, "Mode", mode, key)
     return None
-
-
-keep_former_names(__name__)

@@ -50,7 +50,6 @@ from bridge.model.versions.names import (
     is_version_name,
     state_config_name,
 )
-from bridge.released import keep_former_names
 
 Json = Mapping[str, Any]
 Labels = Mapping[str, str]
@@ -401,6 +400,3 @@ def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
         return (new.labels.get(ALIAS_FILE, ""), new.name) in secret.aliases
     stem = secret.names.get(new.labels.get(FILE, ""))
     return stem is not None and is_version_name(stem, new.name)
-
-
-keep_former_names(__name__)

@@ -27,7 +27,6 @@ from bridge.guard.writes import AllowedWrite, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
-from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 
 MAX_BODY = 4 * 1024 * 1024
@@ -230,6 +229,3 @@ async def _body(receive: Receive) -> bytes | None:
 
 def _encode_json_line(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode() + b"\n"
-
-
-keep_former_names(__name__)

@@ -36,7 +36,6 @@ from bridge.model.versions.labels import (
     LEASE,
     PREFIX,
 )
-from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -190,6 +189,3 @@ def _hide_from_other_instances(labels: dict[str, str]) -> None:
 
 def _hashed_lease_and_accessor_labels(labels: Mapping[str, str]) -> dict[str, str]:
     return {key: lease_digest(labels[key]) for key in (LEASE, ACCESSOR) if labels.get(key)}
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from typing import Any
 
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.vitals import Health
-from bridge.released import keep_former_names
 from bridge.runtime.logs import logger
 
 BIND_RETRY_SECONDS = 2.0
@@ -204,6 +203,3 @@ def _is_same_user_or_root(connection: socket.socket) -> bool:
 
 def _socket_address(instance: str) -> str:
     return f"\0vault-bridge-{instance}"
-
-
-keep_former_names(__name__)

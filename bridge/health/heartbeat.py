@@ -9,7 +9,6 @@ from dataclasses import replace
 from bridge.model.cycle.world import World
 from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import HeartbeatRecord, vault_problem_message
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 
 
@@ -86,6 +85,3 @@ class Heartbeat:
             error = vitals.trouble or "the swarm does not answer"
             vitals = replace(vitals, outage=outage, trouble=error, leader="", unfit="")
         return vitals, max(0.0, self._clock() - max(vitals.at, progress))
-
-
-keep_former_names(__name__)

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import re
 
-from bridge.model.text.times import UNITS, duration_text
-
-__all__ = ["UNITS", "duration", "duration_text"]
+from bridge.model.text.times import UNITS
 
 _DURATION = re.compile(r"\s*(?:\d+(?:\.\d+)?\s*(?:ms|s|m|h|d)\s*)+")
 _PART = re.compile(r"(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)")

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
-from bridge.keys.durations import UNITS, duration
+from bridge.keys.durations import duration
 from bridge.keys.locations import (
     HTTP,
     http_address,
@@ -26,8 +26,8 @@ from bridge.keys.locations import (
 from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
+from bridge.model.text.times import UNITS
 from bridge.model.versions.names import MAX_INSTANCE, MAX_NAME, is_valid_name
-from bridge.released import keep_former_names
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
 
@@ -286,6 +286,3 @@ DatabaseUrl = Annotated[str, AfterValidator(_validate_database_url)]
 ProbeUrl = Annotated[str, AfterValidator(_validate_probe_url)]
 Listen = Annotated[str, BeforeValidator(_parse_listen_address)]
 DockerHost = Annotated[str, AfterValidator(docker_host)]
-
-
-keep_former_names(__name__)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Self
 
-from bridge.released import keep_former_names
-
 
 class IntWithYamlText(int):
     """An integer with its source text, needed because YAML parses ``0400`` as 256."""
@@ -17,6 +15,3 @@ class IntWithYamlText(int):
         number = super().__new__(cls, value)
         number.text = text
         return number
-
-
-keep_former_names(__name__)

@@ -44,7 +44,6 @@ from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.processes import (
     boot_and_pid_namespace_of,
@@ -379,6 +378,3 @@ class Leadership:
             return self.lease.renew()
         except SwarmError:
             return False
-
-
-keep_former_names(__name__)

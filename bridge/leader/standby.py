@@ -17,7 +17,6 @@ from typing import Any
 
 from bridge.errors import LoginRefused, SwarmError, VaultError
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
@@ -81,6 +80,3 @@ class StandBy:
     def _is_own_task(self, task: dict[str, Any]) -> bool:
         container = (task["Status"].get("ContainerStatus") or {}).get("ContainerID")
         return bool(container == self._container)
-
-
-keep_former_names(__name__)

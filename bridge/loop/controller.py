@@ -52,7 +52,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.events import Event, EventListener, is_leader_lease_event
-from bridge.released import keep_former_names
 from bridge.report.log.changes import LifecycleLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import add_instance_and_bridge_to_logs, logger
@@ -556,6 +555,3 @@ def _require_known_secret_names(selection: SecretSelection, world: World, plan: 
         similar = closest_name(name, (condition.name for condition in plan.conditions))
         hint = f"did you mean {similar}?" if similar else "`vault-bridge status` lists them all"
         raise UnknownSecret(f"there is no secret {name}", hint=hint)
-
-
-keep_former_names(__name__)

@@ -46,7 +46,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_up_generation, read_vault_view
-from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionLog
 from bridge.report.outage import describe_outage
 from bridge.runtime.cancellation import Cancellation
@@ -361,6 +360,3 @@ class SwarmOutageMonitor:
                 self._state = last_read, renewer.outage(began)
                 self._log_outage()
                 stop.sleep(CHECK_INTERVAL)
-
-
-keep_former_names(__name__)

@@ -41,7 +41,6 @@ from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
 from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.operate.fresh_read import answer_requests_to_read_vault
-from bridge.released import keep_former_names
 from bridge.report.log.actions import ActionLog
 from bridge.report.log.changes import LifecycleLog, StateLog
 from bridge.runtime.clock import Clock
@@ -490,6 +489,3 @@ def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:
         was_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
         if was_sent and isinstance(outcome.action, RollService):
             yield outcome.action.service_id
-
-
-keep_former_names(__name__)

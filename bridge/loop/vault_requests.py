@@ -45,7 +45,6 @@ from bridge.observe.vault.requests import RequestPathWatcher, read_kv_version_me
 from bridge.operate.from_vault import LabelChanges, OperatorForVaultRequests, RequestOrigin
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import NoSuchSecret, ReasonTooLong
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.sources.kv.source import KvPath
@@ -298,6 +297,3 @@ def _shortened_error_text(error: VaultError | None) -> str:
 
 def _writer_name(document: KvDocument, number: int) -> str:
     return shortened(writer_of(dict(document.versions[number].created_by)), MAX_WRITER_LENGTH)
-
-
-keep_former_names(__name__)

@@ -33,13 +33,10 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.watcher import SwarmWatcher
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP, LeaseLookups
-from bridge.observe.vault.pace import LOOKUP_PERIOD, LOOKUP_SHARE_OF_RPS
+from bridge.observe.vault.pace import LOOKUP_SHARE_OF_RPS
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.observe.verifier import Verifier
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
-
-__all__ = ["LOOKUPS", "LOOKUP_PERIOD", "Observer", "Watch"]
 
 CONFIRM_TIMEOUT = 2.0
 """Most seconds that an update waits for Vault to confirm that its version still exists."""
@@ -326,11 +323,3 @@ class Observer:
     def _sources_of_secrets(self, names: Iterable[str]) -> list[Source]:
         wanted = set(names)
         return [source.source for source in self._desired.secrets if source.name in wanted]
-
-
-# Former names, which are released.
-LOOKUPS = LOOKUP_SHARE_OF_RPS
-Watch = Observer
-
-
-keep_former_names(__name__)

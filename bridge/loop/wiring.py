@@ -8,7 +8,6 @@ from bridge.config import Configuration
 from bridge.errors import Cancelled
 from bridge.leader.lease import LeaderLease, Leadership
 from bridge.model.cycle.leadership import LEADER_LEASE_TTL
-from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
 from bridge.servers.rechecks import PeriodicLoginChecks
@@ -94,6 +93,3 @@ class Wiring:
             self.vault.close()
         self.swarm.close()
         self._lease_connection.close()
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, VerificationResult
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.probe_attempt import ProbeAttempt
 
@@ -136,6 +135,3 @@ class Verifier:
             elif progress.result.passed is None:
                 progress.result = VerificationResult(None, failure)
         self._wake()
-
-
-keep_former_names(__name__)

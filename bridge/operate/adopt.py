@@ -29,7 +29,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.vault.read import read_vault_view
-from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -344,6 +343,3 @@ def _mismatch_error(
         f"{version_text} is none of {names}{cause}",
         hint="write the value that services use now to Vault, and repeat this",
     )
-
-
-keep_former_names(__name__)

@@ -24,12 +24,12 @@ from bridge.operate.adopt import CannotAdopt
 from bridge.operate.locate import ValueInUse
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.documents import (
     CheckAndSetFailed,
     KvDocumentStore,
     mount_and_engine_type_of,
 )
-from bridge.servers.vault.http import HttpError
 from bridge.servers.vault.session import data_of
 from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
 from bridge.sources.kv.metadata import parse_kv_metadata

@@ -34,7 +34,6 @@ from bridge.model.versions.labels import read_source, source_label
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.cache import means_vault_unavailable
 from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
-from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 if TYPE_CHECKING:
@@ -235,6 +234,3 @@ def _view_restricted_to_sources(view: VaultView, sources: Sequence[Source]) -> V
         paths={source: view.paths[source] for source in sources},
         asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
     )
-
-
-keep_former_names(__name__)

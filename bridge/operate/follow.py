@@ -37,7 +37,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import SYNC_WILL_DO_IT
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
 
@@ -254,6 +253,3 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
         hint = f"`vault-bridge status {name}` gives the next steps" if name else ""
         raise RequestRefused(f"{request.do} of {name}: {request.refused}", hint=hint)
     return request
-
-
-keep_former_names(__name__)

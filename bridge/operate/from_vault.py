@@ -25,7 +25,6 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
 from bridge.operate.fresh_read import read_vault_paths_of_secrets
 from bridge.operate.requests import Operator
-from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 
@@ -146,6 +145,3 @@ class OperatorForVaultRequests(Operator):
 
     def _write_state_labels(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         self.changes = LabelChanges(put, drop or [])
-
-
-keep_former_names(__name__)

@@ -70,7 +70,6 @@ from bridge.operate.rollback import (
     target_may_be_revoked_error,
     with_alternative_rollback_target,
 )
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
@@ -853,6 +852,3 @@ def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool)
     if revoke and not secret.source.revokes:
         hint = "set `revoke: true` for it and update the policy, or rotate without this option"
         raise RequestRefused(f"nothing of {name} is revoked", hint=hint)
-
-
-keep_former_names(__name__)

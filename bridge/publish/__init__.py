@@ -12,7 +12,6 @@ from typing import Protocol
 from bridge.config import Configuration
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 
@@ -80,6 +79,3 @@ class SinkDispatcher:
         if sink.name not in self._failing:
             self._failing.add(sink.name)
             self._log.error(Event.OUTLET_FAILED, outlet=sink.name, error=describe_traceback(error))
-
-
-keep_former_names(__name__)

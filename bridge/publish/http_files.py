@@ -12,7 +12,6 @@ from typing import Generic, TypeVar
 
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 from bridge.runtime.text_files import path_loadable_by_openssl, read_text
 
@@ -142,6 +141,3 @@ class Token:
 
 
 _TOKEN_HINT = "it holds the token that each request must bring, see `http.token_file`"  # noqa: S105
-
-
-keep_former_names(__name__)

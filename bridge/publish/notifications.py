@@ -21,7 +21,6 @@ from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, ReceiverState, messages_of
 from bridge.runtime.counters import Counters, NotificationOutcome
@@ -205,6 +204,3 @@ class NotificationSink:
         deadline = time.monotonic() + SHUTDOWN_SEND_SECONDS
         for delivery_queue in self._delivery_queues.values():
             delivery_queue.wait(max(0.0, deadline - time.monotonic()))
-
-
-keep_former_names(__name__)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bridge.released import keep_former_names
 from bridge.report.http.answers import RouteHandler
 from bridge.report.http.probes import leader, livez, readyz, status
 from bridge.report.metrics.exporter import Metrics
@@ -24,6 +23,3 @@ def route_handlers(metrics: Metrics) -> Mapping[str, RouteHandler]:
         "/metrics": metrics.page,
         "/status.json": status,
     }
-
-
-keep_former_names(__name__)

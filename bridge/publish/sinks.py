@@ -6,7 +6,6 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.publish import Sink
 from bridge.publish.notifications import NotificationSink
 from bridge.publish.web import HttpSink
-from bridge.released import keep_former_names
 from bridge.runtime.counters import NOTIFICATIONS
 from bridge.runtime.logs import Log
 
@@ -19,6 +18,3 @@ def create_sinks(heartbeat: Heartbeat, log: Log) -> tuple[Sink, ...]:
         log: A structlog logger.
     """
     return (HttpSink(heartbeat, log), NotificationSink(log, NOTIFICATIONS))
-
-
-keep_former_names(__name__)

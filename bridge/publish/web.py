@@ -17,7 +17,6 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 if TYPE_CHECKING:
@@ -276,6 +275,3 @@ def _is_ip_address(name: str) -> bool:
     except ValueError:
         return False
     return True
-
-
-keep_former_names(__name__)

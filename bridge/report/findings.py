@@ -11,7 +11,6 @@ from rich.text import Text
 
 from bridge import encode
 from bridge.model.reporting.findings import Finding, Level, lacks_rights
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import FAILED, HELD, counted, wrapped
 
 _STYLES = {Level.OK: "", Level.NOTE: "", Level.WARNING: HELD, Level.ERROR: FAILED}
@@ -65,6 +64,3 @@ def findings_summary(findings: Iterable[Finding]) -> str:
     if not counts[Level.ERROR] and not counts[Level.WARNING]:
         return ", ".join(["No errors and no warnings", *parts]) + "."
     return ", ".join(parts) + "."
-
-
-keep_former_names(__name__)

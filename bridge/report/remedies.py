@@ -8,7 +8,6 @@ from importlib import import_module
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
-from bridge.released import keep_former_names
 from bridge.report.next_step import next_step
 
 
@@ -38,6 +37,3 @@ def remedy(
         configured=frozenset(configured),
     )
     return next_step(condition, service=service)
-
-
-keep_former_names(__name__)

@@ -24,7 +24,6 @@ from queue import Empty
 from typing import TypeVar
 
 from bridge.errors import Cancelled
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.wakeup import Mailbox
 
@@ -235,6 +234,3 @@ def _result_that_raises(error: BaseException) -> _Result:
         raise error
 
     return answer
-
-
-keep_former_names(__name__)

@@ -15,8 +15,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from bridge.released import keep_former_names
-
 MIN_CLOCK_STEP = 0.5
 """The smallest jump of the wall clock, in seconds, that counts as a step."""
 
@@ -77,6 +75,3 @@ class Clock:
         readings = [(self.boot(), self._wall(), self.boot()) for _ in range(_READINGS)]
         before, wall, _ = min(readings, key=lambda reading: reading[2] - reading[0])
         return wall - before
-
-
-keep_former_names(__name__)

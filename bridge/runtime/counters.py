@@ -10,8 +10,6 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Generic, TypeVar
 
-from bridge.released import keep_former_names
-
 
 class RequestOutcome(StrEnum):
     """The outcome of a request to a server; unrelated to a credential's ``RequestOutcome``."""
@@ -61,6 +59,3 @@ VAULT = Counters(RequestOutcome)
 ENGINE = Counters(RequestOutcome)
 NOTIFICATIONS = Counters(NotificationOutcome)
 """All notifications of this process."""
-
-
-keep_former_names(__name__)

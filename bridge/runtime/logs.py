@@ -21,7 +21,6 @@ from typing import Any, Protocol, TextIO, cast
 
 from bridge import encode
 from bridge.model.reporting.events import EVIDENCE_ONLY_EVENTS
-from bridge.released import keep_former_names
 
 
 def describe_traceback(error: BaseException) -> str:
@@ -231,6 +230,3 @@ def _configure_structlog(stream: TextIO, level: int, renderers: list[Any]) -> No
         logger_factory=structlog.WriteLoggerFactory(stream),
         cache_logger_on_first_use=False,
     )
-
-
-keep_former_names(__name__)

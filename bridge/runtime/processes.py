@@ -9,8 +9,6 @@ import re
 import socket
 from pathlib import Path
 
-from bridge.released import keep_former_names
-
 _PR_SET_NO_NEW_PRIVS = 38
 
 
@@ -112,6 +110,3 @@ def _process_start_time(pid: str) -> str:
     """Return when a process started, in kernel ticks; empty if it is a zombie or dead."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return "" if fields[0] in "ZX" else fields[19]
-
-
-keep_former_names(__name__)

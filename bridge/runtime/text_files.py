@@ -15,8 +15,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO
 
-from bridge.released import keep_former_names
-
 MIB = 1024 * 1024
 MAX_FILE_BYTES = 16 * MIB
 _CHUNK_BYTES = 64 * 1024
@@ -143,6 +141,3 @@ def path_loadable_by_openssl(path: str) -> str:
         else:
             _pem_copies[path] = os.dup(copy.fileno())
         return f"/proc/self/fd/{_pem_copies[path]}"
-
-
-keep_former_names(__name__)

@@ -11,8 +11,6 @@ from threading import Lock
 from time import monotonic
 from typing import Generic, TypeVar
 
-from bridge.released import keep_former_names
-
 _T = TypeVar("_T")
 
 
@@ -71,6 +69,3 @@ class Wakeup:
         with contextlib.suppress(queue.Empty):
             while True:
                 self._wakeups.get(0.0)
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.state_size import fit_labels_to_limit
 from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
 from bridge.model.versions.names import state_config_name
-from bridge.released import keep_former_names
 from bridge.servers.swarm.writable import WritableSwarm
 
 
@@ -142,6 +141,3 @@ def _with_label_changes(
         key: value for key, value in labels.items() if key not in drop or key in changed_by_others
     }
     return kept | {key: value for key, value in put.items() if key not in changed_by_others}
-
-
-keep_former_names(__name__)

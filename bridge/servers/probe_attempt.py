@@ -11,7 +11,6 @@ import threading
 import requests
 
 from bridge.model.configuration.probe import Probe
-from bridge.released import keep_former_names
 from bridge.servers.tls import TlsAdapter, client_context, tls_failure_reason
 
 
@@ -87,6 +86,3 @@ class ProbeAttempt:
                     f"({tls_failure_reason(error) or type(error).__name__})"
                 )
         return "" if status == probe.expect else f"its URL answered with status {status}"
-
-
-keep_former_names(__name__)

@@ -20,7 +20,6 @@ from typing import Any
 from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.configuration.settings import is_loopback
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 _COMMON_SCHEMES = """
@@ -258,6 +257,3 @@ def _failure_cause(messages: list[str]) -> str:
 
 def _display_name(receiver: Receiver, service: Any) -> str:
     return f"{receiver.url_file} ({service.schema}://)"
-
-
-keep_former_names(__name__)

@@ -29,7 +29,6 @@ from bridge.model.configuration.probe import Precheck
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.servers.database_login import log_in
 
@@ -180,6 +179,3 @@ def _try_login_and_return_refusal(precheck: Precheck, login: _Login) -> str | No
     # If `precheck` was changed, it may name a server that never had the user.
     login.inconclusive = login.accepted_by not in (None, url)
     return None if login.inconclusive else refusal or None
-
-
-keep_former_names(__name__)

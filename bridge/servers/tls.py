@@ -14,7 +14,6 @@ from typing import Any, NoReturn
 from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import path_loadable_by_openssl
 
 
@@ -138,6 +137,3 @@ _HINTS = {
 _DEFAULT_HINT = (
     "the server may require a client certificate of its CA: `{0}.cert_file`, `{0}.key_file`"
 )
-
-
-keep_former_names(__name__)

@@ -9,9 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
-from bridge.keys.durations import duration_text
 from bridge.model.swarm.spec import parallelism_of
-from bridge.released import keep_former_names
+from bridge.model.text.times import duration_text
 
 Json = Mapping[str, Any]
 
@@ -285,6 +284,3 @@ def _missing_health_check_advice(
         "it has no health check",
         f"it has no health check{where}, so {consequence}. Give it a `healthcheck`",
     )
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import docker_base_name_of_file
-from bridge.released import keep_former_names
 from bridge.setup.stack_file import Stack
 
 
@@ -59,6 +58,3 @@ def _may_deploy_use_alias(name: str, instance: str, swarm: SwarmView) -> bool:
     version_id = alias.version_id if alias else holder.id
     version = swarm.version_by_id.get(version_id or "")
     return version is None or withholding_cause(version, HandoutPurpose.DEPLOY) is None
-
-
-keep_former_names(__name__)

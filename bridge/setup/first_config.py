@@ -10,7 +10,6 @@ from dataclasses import field as made_by
 from bridge.encode.yaml import inline
 from bridge.model.configuration.auth import METHODS
 from bridge.model.versions.names import is_valid_alias
-from bridge.released import keep_former_names
 
 MOUNTED_SECRETS_FOLDER = "/run/secrets"
 """Folder in which a task of the swarm finds its Docker secrets."""
@@ -259,6 +258,3 @@ def _service_lines(secret: InitialSecret) -> Iterator[str]:
         fields = secret.files.get(service, {}).items()
         written = ", ".join(f"{key}: {yaml_scalar(text)}" for key, text in fields)
         yield f"      {yaml_scalar(service)}: {{{written}}}"
-
-
-keep_former_names(__name__)

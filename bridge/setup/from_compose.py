@@ -17,7 +17,6 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
-from bridge.released import keep_former_names
 from bridge.setup.databases import DATABASE, REDIS
 from bridge.setup.pairs import certificate_and_key_pair_warnings
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
@@ -249,6 +248,3 @@ def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[st
         services[service].append(file)
     else:
         services[service] = [services[service], file]
-
-
-keep_former_names(__name__)

@@ -19,7 +19,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import docker_base_name_of_file
-from bridge.released import keep_former_names
 from bridge.setup.alias_keys import secret_names_by_alias
 from bridge.setup.stack_file import Stack
 
@@ -328,6 +327,3 @@ def _secrets_used_by_stacks(desired: Desired, swarm: SwarmView) -> Iterator[tupl
                     service.stack,
                     docker_base_name_of_file(secret_by_id[reference.secret_id], reference.file),
                 )
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.configuration.settings import vault_policy_and_role_name
-from bridge.released import keep_former_names
 from bridge.setup.first_config import CREDENTIALS, Answers
 
 PREFIX = "vault_"
@@ -114,6 +113,3 @@ def commands_to_create_login_secrets(answers: Answers, prefix: str = PREFIX) -> 
         )
         for purpose, secret in login_secret_names_by_purpose(answers, prefix).items()
     )
-
-
-keep_former_names(__name__)

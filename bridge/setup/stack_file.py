@@ -11,8 +11,6 @@ from typing import Any
 from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
-from bridge.released import keep_former_names
-from bridge.released import run_settings as released
 from bridge.runtime.text_files import MIB
 from bridge.setup.databases import looks_like_database, looks_like_redis
 
@@ -88,7 +86,6 @@ class Stack:
         redis_servers: The services that seem to be Redis, or a fork of it.
         workers: The services whose tasks seem to exit with 0 and be restarted.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
-        run_settings: The settings of each service that ``may_finish`` reads.
     """
 
     name: str = ""
@@ -101,7 +98,6 @@ class Stack:
     databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
-    run_settings: dict[str, dict[str, str]] = field(default_factory=dict, kw_only=True)
 
     def add(
         self,
@@ -134,12 +130,6 @@ class Stack:
             self.services[service] = (
                 self._merge_secret_references(earlier, references) if earlier else references
             )
-            written = released.read_run_settings(settings, partial(interpolate, environ=environ))
-            self.run_settings.setdefault(service, {}).update(written)
-
-    def may_finish(self, service: str) -> bool:
-        """Return whether a service looks like a job. Offered to programs; the bridge never asks."""
-        return released.may_finish(self.run_settings.get(service, {}))
 
     def _note_ignored_include_or_extends(self, note: ConfigProblem) -> None:
         self.notes.append(note)
@@ -316,6 +306,3 @@ def _expand_variable_expression(
     if operator and not unset:
         raise ValueError(f"the required variable {name} has no value")
     return unset(name) if unset else ""
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ import re
 from dataclasses import dataclass
 
 from bridge.encode import shell
-from bridge.released import keep_former_names
 from bridge.sidecar.engine import Json
 
 PAGE = "docs/how-to/run-on-other-hosts.md"
@@ -53,6 +52,3 @@ class EngineSecurityOptions:
         return (
             f"it may not open {socket}: {'; '.join(causes)}. Or run the bridge with systemd: {PAGE}"
         )
-
-
-keep_former_names(__name__)

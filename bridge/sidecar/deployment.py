@@ -17,7 +17,6 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
-from bridge.released import keep_former_names
 from bridge.report.policy.engine import haproxy_config
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
@@ -251,6 +250,3 @@ def _read_file(file: Path) -> bytes:
     except OSError as error:
         problem = ConfigProblem(str(file), 0, "", f"cannot be read ({error.strerror})")
         raise ConfigError((problem,)) from None
-
-
-keep_former_names(__name__)

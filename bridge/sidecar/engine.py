@@ -20,7 +20,6 @@ from bridge.errors import SwarmRefused, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config_name
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
-from bridge.released import keep_former_names
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 
 Json = dict[str, Any]
@@ -282,6 +281,3 @@ class OperatorEngine:
             yield service
         finally:
             self.api.remove_service(service["ID"])
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 
 from bridge.model.swarm.service import GUARD_LABEL
-from bridge.released import keep_former_names
 from bridge.setup.stack import render_stack_template
 
 SERVICE = "proxy"
@@ -41,6 +40,3 @@ def stack_with_guard(stack: str) -> str | None:
     return text.replace(
         "2.6 or newer, by digest", "2.6 or newer, by digest; only for `--publish`", 1
     )
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from bridge import encode
 from bridge.config.vault_variables import FILE_VARIABLES
-from bridge.released import keep_former_names
 from bridge.runtime.processes import this_host
 from bridge.runtime.text_files import read_bytes
 
@@ -77,6 +76,3 @@ class Launcher:
         }
         template = resources.files("bridge.sidecar").joinpath("launcher.sh").read_text("utf-8")
         return re.sub(r"@(\w+)@", lambda match: encode.shell(values[match[1]]), template)
-
-
-keep_former_names(__name__)

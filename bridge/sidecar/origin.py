@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass
 
-from bridge.released import keep_former_names
 from bridge.sidecar.engine import Json
 
 _FILES = "vault-bridge-deployed-files"
@@ -68,6 +67,3 @@ def stale_copy_warning(deployed: DeployOrigin) -> str:
         f"this folder is a stale copy: the stack was changed from {deployed.folder} since,"
         " and a deploy from here would undo that. Copy that folder here, and repeat your edit"
     )
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.errors import BridgeError, Exit, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.text.masking import mask_engine_text
-from bridge.released import keep_former_names
 from bridge.sidecar import guarding
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, IMAGE_ID, Deployment
 from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
@@ -256,6 +255,3 @@ def _require_expected_image_and_config(
 
 def _digest(content: bytes | None) -> str:
     return hashlib.sha256(content or b"").hexdigest()
-
-
-keep_former_names(__name__)

@@ -6,8 +6,6 @@ knows the status.
 
 from __future__ import annotations
 
-from bridge.released import keep_former_names
-
 SERVICE = "status"
 """Key of the service, and of its Docker config."""
 
@@ -60,6 +58,3 @@ def status_haproxy_config(port: int = PORT, *, tls: bool = False) -> str:
     """Return HAProxy's configuration for bridges that listen on a port."""
     # The health check sends no token, and clients verify the certificate themselves.
     return _RULES.format(listen=PORT, port=port, tls=" check-ssl verify none" * tls)
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from typing import Any
 from bridge.config.yaml_file import read
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.model.swarm.service import GUARD_LABEL
-from bridge.released import keep_former_names
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
@@ -161,6 +160,3 @@ def _parse_secret_definition(key: str, definition: Json, folder: Path) -> Bridge
     if name := swarm_name_if_external(key, definition):
         return BridgeStackSecret(key, name=name)
     return BridgeStackSecret(key, file=folder / definition["file"])
-
-
-keep_former_names(__name__)

@@ -8,14 +8,13 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from bridge.errors import ContentRefused, Exit, VaultError, VaultRefused
-from bridge.keys.durations import duration_text
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
 from bridge.model.content.payload import render
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.text.statements import statements_as_sql_text
+from bridge.model.text.times import duration_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
@@ -118,6 +117,3 @@ def rounded_up_duration(seconds: float) -> str:
     return duration_text(
         float(ceil(seconds / 60) * 60 if seconds > _ROUND_TO_MINUTES_ABOVE else ceil(seconds))
     )
-
-
-keep_former_names(__name__)

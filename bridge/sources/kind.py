@@ -51,7 +51,6 @@ from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Identity, Source
-from bridge.released import keep_former_names
 from bridge.sources.validation import ValidationErrors
 
 if TYPE_CHECKING:
@@ -299,6 +298,3 @@ def config_keys_of(source: Source, desired: Desired) -> str:
     keys = [f"secrets.{s.name}" for s in desired.secrets if s.source == source]
     keys += [f"trees.{n}" for n, tree in enumerate(desired.trees) if tree.place == source]
     return ", ".join(keys)
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from math import ceil, inf
 
 from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.sources.kinds import kind_of
 
 MIN_SOURCES_TO_LIST = 3
@@ -134,6 +133,3 @@ _Mount = tuple[str, str]
 
 def _namespace_and_mount(folder: Folder) -> _Mount:
     return folder.namespace, folder.mount
-
-
-keep_former_names(__name__)

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.released import keep_former_names
 
 ValidationErrors = Iterator[tuple[tuple[str | int, ...], str]]
 """Configuration errors: the key path from the top of the file, and a message without values."""
@@ -65,6 +64,3 @@ def misplaced_precheck_errors(name: str, secret: Mapping[str, Any]) -> Validatio
     """Yield an error if a source that is not a database login has a ``precheck``."""
     if "precheck" in secret:
         yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"
-
-
-keep_former_names(__name__)

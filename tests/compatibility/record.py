@@ -1,7 +1,5 @@
 """Records a release's fixtures: ``RELEASE=COMMIT pytest tests/compatibility/record.py``.
 
-It is for new releases: those up to 70793cf3 offered more Python names than it records today.
-
 Record on OpenBao. HashiCorp Vault adds keys to the evidence, which tests on OpenBao would miss.
 """
 
@@ -12,13 +10,9 @@ import shutil
 import socket
 import subprocess
 import sys
-from itertools import takewhile
 from pathlib import Path
 
-from tests.compatibility.commits import COMMITS
 from tests.compatibility.story import (
-    WITHOUT_ALIASES,
-    WITHOUT_LAYOUT_2,
     document_keys,
     json_keys,
     status_documents,
@@ -67,30 +61,20 @@ def test_record(lab, leased_database, tmp_path_factory):
     commit = os.environ["RELEASE"]
     release = Release(lab, commit, tmp_path_factory.mktemp("release"))
     folder = tmp_path_factory.mktemp("recording")
-    earlier = [HERE / "releases" / each for each in takewhile(commit.__ne__, COMMITS)]
 
     lab.prefix = "shop-"
     database = leased_database(services=(), default_ttl="10m").database
-    keys = json_keys(lab, database, release.run, release=commit)
+    keys = json_keys(lab, database, release.run)
     assert keys
     (folder / "swarm.json").write_text(_swarm_objects(lab))
     (folder / "values.json").write_text(release.python(HERE / "stored.py", folder))
-    if commit != "bc1d07f":
-        (folder / "surface.txt").write_text(release.python(HERE / "surface.py"))
-        for name in ("audit.jsonl", "plan.json"):
-            shutil.copy(lab.folder / name, folder)
-    if commit not in WITHOUT_LAYOUT_2:
-        records = [file for each in earlier for file in each.glob("importable.txt")]
-        (folder / "importable.txt").write_text(release.python(HERE / "importable.py", *records))
-        (folder / "bridge.yaml").write_text(
-            _with_example_places(lab, release.planned_configuration)
-        )
-        status = _status_in_vault(lab, database, release, lists=commit not in WITHOUT_ALIASES)
-        (folder / "vault.json").write_text(json.dumps(status, indent=1) + "\n")
-        keys |= document_keys(status["documents"])
-    if commit not in WITHOUT_ALIASES:
-        parameters = release.python(HERE / "parameters.py", folder, *earlier)
-        (folder / "parameters.txt").write_text(parameters)
+    (folder / "surface.txt").write_text(release.python(HERE / "surface.py"))
+    for name in ("audit.jsonl", "plan.json"):
+        shutil.copy(lab.folder / name, folder)
+    (folder / "bridge.yaml").write_text(_with_example_places(lab, release.planned_configuration))
+    status = _status_in_vault(lab, database, release)
+    (folder / "vault.json").write_text(json.dumps(status, indent=1) + "\n")
+    keys |= document_keys(status["documents"])
     (folder / "json-keys.txt").write_text("\n".join(sorted(keys)) + "\n")
 
     for file in folder.iterdir():
@@ -113,7 +97,7 @@ def _with_example_places(lab, configuration):
     )
 
 
-def _status_in_vault(lab, database, release, *, lists):
+def _status_in_vault(lab, database, release):
     """Return the documents of a running bridge, and what ``wait`` and ``list`` made of them."""
     paths = ("login", "pw", "key", "refused", "apps/mail", ROTATE_ON_PATH)
     questions = [(f"{lab.mount}/{path}",) for path in paths]
@@ -130,9 +114,8 @@ def _status_in_vault(lab, database, release, *, lists):
     ask_all()  # lets the rollouts end that the story has left open
     documents = status_documents(lab)
     printed = {"answers": ask_all()}
-    if lists:
-        words = ("list", "--status", f"{lab.mount}/bridge-status", "--json")
-        printed["listed"] = json.loads(release.run(*words, **vault_environ(lab)))
+    words = ("list", "--status", f"{lab.mount}/bridge-status", "--json")
+    printed["listed"] = json.loads(release.run(*words, **vault_environ(lab)))
     documents_afterwards = status_documents(lab)
     del documents_afterwards["bridge"]  # the heartbeat names the last trigger
     assert documents_afterwards.items() <= documents.items(), "the answers are of other documents"

@@ -8,29 +8,24 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import bridge.config  # noqa: F401 - registers the kinds of sources
-
-try:
-    from bridge.observe_swarm import look_at_swarm
-except ImportError:  # bc1d07f
-    from bridge.observe import look_at_swarm
+from bridge.observe.swarm.read import read_swarm_view
 
 
 def view_of(folder):
     stored = json.loads((folder / "swarm.json").read_text())
     answers = {"tasks": [], "nodes": [], **stored}
     swarm = Mock(**{f"{call}.return_value": answer for call, answer in answers.items()})
-    return look_at_swarm(swarm, "shop-bridge", 0.0)
+    return read_swarm_view(swarm, "shop-bridge", 0.0)
 
 
 def values_of(view):
     """Return the values read from each object, without the names that the code has for them."""
-    parts = {m.docker_name: m for m in view.mirrors}
-    parts |= {name: getattr(view, name, None) for name in ("verdicts", "wishes", "pauses", "audit")}
+    parts = {m.docker_name: m for m in view.versions}
+    parts |= {name: getattr(view, name) for name in ("verdicts", "wishes", "pauses", "audit")}
     # Releases without aliases and requests in Vault get no entries for them.
-    parts |= {f"alias {alias.name}": alias for alias in getattr(view, "alias_by_id", {}).values()}
-    requests = getattr(view, "vault_requests", None)
-    if requests and requests.path:
-        parts["vault_requests"] = requests
+    parts |= {f"alias {alias.name}": alias for alias in view.alias_by_id.values()}
+    if view.vault_requests.path:
+        parts["vault_requests"] = view.vault_requests
     return {name: sorted(_leaves(part)) for name, part in parts.items()}
 
 

@@ -5,52 +5,35 @@ import json
 from tests.integration.poison import POISON
 from tests.support.authority import Authority
 
-WITHOUT_LAYOUT_2 = ("bc1d07f", "522fd98")
-"""The releases before `files`, `pki`, `leased`, `wait` and the status in Vault."""
 
-WITHOUT_ALIASES = (*WITHOUT_LAYOUT_2, "bbce4c0")
-"""The releases before aliases, `list` and the requests in Vault."""
-
-
-def json_keys(lab, database, run, *, release=None):
+def json_keys(lab, database, run):
     """Play the story, and return the keys of all JSON that was printed or written to Vault.
 
     Args:
         lab: Has the leased secret ``db``.
         database: Has the role of that secret.
         run: Runs a command of the bridge, with further variables, and returns its output.
-        release: The release that runs; what it lacks is left out. None for today's code.
     """
     found = set()
-    first_release = release == "bc1d07f"
-    has_layout_2 = release not in WITHOUT_LAYOUT_2
-    has_aliases = release not in WITHOUT_ALIASES
 
     def show(*words, **environ):
-        if not first_release or words in (("status",), ("plan",)):
-            printed = json.loads(run(*words, "--json", **environ))
-            found.update(key.replace(lab.prefix, "shop-") for key in _keys(printed, words[0]))
-        else:
-            run(*words)
+        printed = json.loads(run(*words, "--json", **environ))
+        found.update(key.replace(lab.prefix, "shop-") for key in _keys(printed, words[0]))
 
-    _configure(lab, database, release)
+    _configure(lab, database)
     show("plan")
     run("sync")
-    if has_aliases:
-        _use_aliases_and_requests(lab)
+    _use_aliases_and_requests(lab)
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.secret("refused", {})
     lab.rotate("refused", field="another")
-    if has_layout_2:
-        lab.rotate("login", user="shop")  # only the password changes, so `web` is skipped
+    lab.rotate("login", user="shop")  # only the password changes, so `web` is skipped
     show("rotate", lab.name("db"))
     show("sync")
-    if has_layout_2:
-        found.update(document_keys(status_documents(lab)))
-        _show_layout_2(lab, show)
-    if has_aliases:
-        show("status", lab.name("named"))
-        show("list", "--status", f"{lab.mount}/bridge-status", **vault_environ(lab))
+    found.update(document_keys(status_documents(lab)))
+    _show_layout_2(lab, show)
+    show("status", lab.name("named"))
+    show("list", "--status", f"{lab.mount}/bridge-status", **vault_environ(lab))
     lab.rotate("key")
     run("plan", "--out", str(lab.folder / "plan.json"))
     show("plan")
@@ -69,18 +52,13 @@ def json_keys(lab, database, run, *, release=None):
     return found
 
 
-def _configure(lab, database, release):
-    if release != "bc1d07f":
-        lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
+def _configure(lab, database):
+    lab.settings(audit={"file": str(lab.folder / "audit.jsonl")})
     lab.settings(retain={"versions": 5}, rollout={"bake": "2s"})
-    if release not in WITHOUT_LAYOUT_2:
-        _configure_layout_2(lab, database)
-        _configure_status(lab)
-    if release not in WITHOUT_ALIASES:
-        _configure_aliases_and_requests(lab)
+    _configure_layout_2(lab, database)
+    _configure_status(lab)
+    _configure_aliases_and_requests(lab)
     _grant(lab)
-    if release == "bc1d07f":
-        lab.settings(vault={k: v for k, v in lab.vault_settings().items() if k != "policy"})
     for name, services in (("pw", {"api": {"target": "pw"}}), ("key", {"web": {"target": "key"}})):
         lab.secret(name, services)
         lab.rotate(name)

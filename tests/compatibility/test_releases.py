@@ -10,10 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
 from tests.compatibility.commits import since
-from tests.compatibility.importable import is_importable
 from tests.compatibility.stored import leaves, values_of, view_of
 from tests.compatibility.story import json_keys
 from tests.compatibility.surface import surface
@@ -29,12 +27,6 @@ def released(name):
 
 def test_nothing_that_was_offered_is_gone():
     assert sorted(released("surface.txt") - surface()) == []
-
-
-def test_every_released_function_and_class_still_imports():
-    """A moved module needs a line in ``bridge/former_paths.py``, a name one in ``released``."""
-    gone = [line for line in sorted(released("importable.txt")) if not is_importable(line)]
-    assert gone == []
 
 
 def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_database):
@@ -129,17 +121,3 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
-
-
-def test_a_configuration_keeps_the_digest_that_its_plan_files_name():
-    assert (
-        load(str(RELEASES / "522fd98/bridge.yaml"), {}).desired.digest
-        == "3c98e40f4e7968e7d4d6d66e986aba13"
-    )
-
-
-@pytest.mark.parametrize("release", since("bbce4c0"))
-def test_a_plan_file_still_fits_its_configuration_with_files_pki_and_leased(release):
-    folder = RELEASES / release
-    plan = json.loads((folder / "plan.json").read_text())
-    assert load(str(folder / "bridge.yaml"), {}).desired.digest == plan["configuration"]

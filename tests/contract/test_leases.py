@@ -12,7 +12,7 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import RoleDocument
-from bridge.servers.vault.leases import VAULT_DEFAULT_MAX_TTL
+from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.database.source import DatabaseRole
 from tests.contract.lease_sides import META, PROVISIONAL, LeaseSide, LeasesInMemory, RealLeases
 

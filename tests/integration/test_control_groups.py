@@ -11,8 +11,8 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.admin import VaultAdminClient
+from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.control_groups import FIRST_PAUSE
-from bridge.servers.vault.http import HttpError
 
 _RULE = """\
 path "%s" {

@@ -32,7 +32,6 @@ from bridge.model.stored.leased import certificate_labels, custody_token_metadat
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.report.notifications.problems import problems_of
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import SECRETS
@@ -48,6 +47,7 @@ from bridge.sources.static.source import StaticRoles
 from tests.model.harness.bench import Bench
 from tests.support.fakes import POISON
 from tests.support.fakes.leases import text_of
+from tests.support.status_documents import build_status_documents
 
 TTL = 45.0
 LIFETIME = 120.0

@@ -20,7 +20,6 @@ from bridge.model.versions.labels import UNUSED
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.runs import EITHER, in_batches, run, run_batch, step
@@ -30,6 +29,7 @@ from tests.model.models.first_service import starting_with_one
 from tests.model.models.stack import Stack
 from tests.support.builders import wanted
 from tests.support.fakes import LATE, POISON
+from tests.support.status_documents import build_status_documents
 
 SECRETS = {
     # The name of a secret, its path, and its services.

@@ -272,7 +272,7 @@ def _login_summary_and_next_steps(
 ) -> Iterator[str]:
     """Yield a description of the login that `--apply` created, and the commands left to run."""
     from bridge.cli.init.grant import SECRET_ID
-    from bridge.keys.durations import duration_text
+    from bridge.model.text.times import duration_text
     from bridge.report.policy.rules import login_command, namespace_commands
     from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 

@@ -21,7 +21,6 @@ from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
 from bridge.model.reasons import Reason
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 
 if TYPE_CHECKING:
@@ -357,6 +356,3 @@ def read_admin_token(file: str, variable: str) -> str:
             raise click.UsageError(f"{file} holds no token")
         raise click.UsageError(with_sudo_hint(f"${variable} holds no token", os.environ))
     return text
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from click.core import ParameterSource
 
 from bridge.cli.output import say
 from bridge.model.configuration import auth
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -251,6 +250,3 @@ def _auth_method_and_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str],
 
     files = ((key, purpose, str(getattr(auth, key))) for key, purpose in CREDENTIALS[auth.key])
     return auth.key, tuple(files)
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG
 from bridge.errors import SwarmError
-from bridge.released import keep_former_names
 from bridge.runtime.processes import this_container, was_started_by_launcher
 
 if TYPE_CHECKING:
@@ -212,6 +211,3 @@ def _next_steps_for_aliases(answers: Answers, program: str) -> Iterator[str]:
         f"Stack files can always refer to these aliases, with `external: true`: {', '.join(names)}"
     )
     yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.keys.vault_variables import (
     vault_from_environment,
     warning_if_http_proxy_is_ignored,
 )
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import read_text
 from bridge.servers.vault import Vault
 
@@ -130,6 +129,3 @@ def _run_token_helper(helper: str, environ: Mapping[str, str]) -> str:
             f"the token helper {helper} failed", hint="fix it, or set $VAULT_TOKEN"
         ) from None
     return answer.decode(errors="replace")
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import FreedValue
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
@@ -307,6 +306,3 @@ def _is_verdict_final(verdict: WaitVerdict, lasted: float, time_left: float) -> 
 def wait_exit_code(verdicts: Verdicts) -> Exit:
     """Return the highest code that applies."""
     return max((EXIT_CODES[verdict.result] for verdict in verdicts.values()), default=Exit.HELD)
-
-
-keep_former_names(__name__)

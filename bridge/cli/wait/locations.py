@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore, mount_and_engine_type_of
 
@@ -65,6 +64,3 @@ def vault_time(vault: Vault) -> float:
     if not isinstance(now, int):
         raise VaultUnreachable("sys/health does not give Vault's time, which dates heartbeats")
     return now + 1  # Vault truncates to whole seconds
-
-
-keep_former_names(__name__)

@@ -24,7 +24,6 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import KvDocument
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -289,6 +288,3 @@ class RotationStatusReader:
 def _find_version(document: KvDocument, number: int) -> Version | None:
     kv_version = document.versions.get(number)
     return Version(number, kv_version.created) if kv_version else None
-
-
-keep_former_names(__name__)

@@ -12,7 +12,7 @@ from bridge.model.text.times import parse_seconds, rounded_duration_text, timest
 from bridge.report.vault_status.verdict import WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault import Vault
-from bridge.servers.vault.http import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.token_expiry import is_renewal_capped_by_max_ttl, stated_expiry_limit
 
 _RENEW_BELOW = 300.0

@@ -7,7 +7,6 @@ from contextlib import suppress
 
 from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import TriggerEntry
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import (
@@ -114,6 +113,3 @@ class TriggerWriter:
 
 class _UnsafeTriggerPath(Exception):
     """The trigger path in a heartbeat is not safe to write."""
-
-
-keep_former_names(__name__)

@@ -48,7 +48,6 @@ from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import DEPLOY
-from bridge.released import keep_former_names
 
 WARNING_DURATION = 86400.0
 """Seconds for which a stale deploy is shown."""
@@ -385,6 +384,3 @@ def _stale_deploy_message(case: _ServiceSecret, deploy: StaleDeploy) -> str:
         f"{text}, and the bridge {repair} the file "
         f"back{_WHY_PUT_BACK[why_service_gets_secret(case.binding)]}"
     )
-
-
-keep_former_names(__name__)

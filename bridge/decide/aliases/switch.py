@@ -48,7 +48,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import ALIASED
-from bridge.released import keep_former_names
 
 
 def plan_alias_switches(
@@ -518,6 +517,3 @@ def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> 
 
 def _unmanaged_alias_warning(secret: str, message: str, steps: Steps) -> Hold:
     return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
-
-
-keep_former_names(__name__)

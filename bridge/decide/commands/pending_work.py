@@ -17,7 +17,6 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import ALL_SECRETS, VaultErrors
-from bridge.released import keep_former_names
 
 _COMMANDS_NEEDING_VAULT = frozenset(
     {RequestCommand.ROTATE, RequestCommand.RESYNC, RequestCommand.ADOPT}
@@ -254,6 +253,3 @@ def pending_next_credential(versions: Sequence[SecretVersion]) -> PendingWork:
     if newest_lease and newest_lease.is_retiring_or_invalid:
         return _pending_work_from_text("the next credential")
     return _pending_work_from_text("the next credential, if one is due")
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
-from bridge.released import keep_former_names
 
 VAULT_OPERATOR_PREFIX = "vault:"
 """The start of an operator's name if the request came through Vault."""
@@ -242,6 +241,3 @@ def _pauses_and_rollbacks_undone_by(
     for version in versions:
         if rollback := VersionHistory(version).operator_rollback:
             yield "rollback", rollback.at
-
-
-keep_former_names(__name__)

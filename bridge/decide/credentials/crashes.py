@@ -26,7 +26,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 MAX_REISSUES_FOR_CRASHES = 3
 """The most generations in a row that are issued because tasks crash on a good one."""
@@ -138,6 +137,3 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
         ):
             return True
     return False
-
-
-keep_former_names(__name__)

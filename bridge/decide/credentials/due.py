@@ -34,7 +34,6 @@ from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument, StaticDocument
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.released import keep_former_names
 
 MAX_ISSUE_TO_MIRROR_DELAY = 60.0
 """Upper bound for the time between issuing a credential and mirroring it, in seconds."""
@@ -346,6 +345,3 @@ def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleR
             imminent = not collides and at < context.now + 2 * context.rollout.timeout
             return IdleRoleRotation(name, at, futile, imminent, collides)
     return None
-
-
-keep_former_names(__name__)

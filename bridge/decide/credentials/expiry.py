@@ -30,7 +30,6 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 ALARM_TTL_SHARE = 1 / 3
 """The share of its TTL that a lease has left when a failing lookup or renewal raises the alarm.
@@ -284,6 +283,3 @@ def finding_for_expiry_alarm(
     )
     rank = Rank.MAY_EXPIRE if is_guess and is_only_outage else Rank.EXPIRES_IN_OUTAGE
     return alarm.as_finding(rank, State.HELD)
-
-
-keep_former_names(__name__)

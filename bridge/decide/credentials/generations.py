@@ -57,7 +57,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED
-from bridge.released import keep_former_names
 
 Generations = Mapping[str, Sequence[Generation]]
 """The generations of each secret, newest first, by secret name."""
@@ -372,6 +371,3 @@ def _unreadable_rotate_on_holds(context: Context) -> list[Hold]:
             message = f"lease.rotate_on: {document.message}"
             holds.append(Hold(secret=secret.name, reason=document.reason, message=message))
     return holds
-
-
-keep_former_names(__name__)

@@ -49,7 +49,6 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
-from bridge.released import keep_former_names
 
 LOSS_COUNT_WINDOW = 3600.0
 """Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
@@ -322,6 +321,3 @@ def _labels_counting_past_failures(
     if vanished_at:
         labels[VANISHED] = ",".join(vanished_at)
     return labels
-
-
-keep_former_names(__name__)

@@ -40,7 +40,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 RENEWAL_OVERDUE_SHARE = 1 / 2
 """A renewal counts as failed once less than this share of the granted TTL is left.
@@ -192,6 +191,3 @@ def _time_of_expiry_or_loss(generation: Generation, context: Context) -> float |
 
 def _is_renewal_overdue(life: Life, now: float) -> bool:
     return life.ends - now < life.granted * RENEWAL_OVERDUE_SHARE
-
-
-keep_former_names(__name__)

@@ -66,7 +66,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import DEAD
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 RENEW_AT_TTL_SHARE = 2 / 3
 """The share of the granted TTL that is left when a renewal is due; ``JITTER`` adds to it.
@@ -492,6 +491,3 @@ def _next_step_for_unconfirmed_or_foreign_lease(
         message = generation.unknown.message
     hold = Hold(secret=version.secret, reason=Reason.FOREIGN_LEASE, message=message)
     return NextStep("nothing, since this bridge does not own it", decision=Decision(holds=(hold,)))
-
-
-keep_former_names(__name__)

@@ -64,7 +64,6 @@ from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.released import keep_former_names
 
 MAX_FAILED_GENERATIONS = 3
 """The most generations that may fail in a row while services still have a valid credential."""
@@ -802,6 +801,3 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
         if service.update in PAUSED and unfailed_ids & service.rollback_secret_ids:
             return why
     return None
-
-
-keep_former_names(__name__)

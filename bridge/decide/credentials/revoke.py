@@ -44,7 +44,6 @@ from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, UNREVOCABLE
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 GRACE_TOLERANCE = 2.0
 """Seconds by which a lease may outlast its grace before it counts as not shortened."""
@@ -627,6 +626,3 @@ def action_to_mark_credential_ended(version: SecretVersion, now: float, why: str
         why=why,
         put={EXPIRED_OR_REVOKED: timestamp(now)},
     )
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from bridge.model.content.payload import fields_used
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import group_by_key
-from bridge.released import keep_former_names
 
 
 def holds_for_fields_split_across_secrets(desired: Desired) -> Iterator[Hold]:
@@ -66,6 +65,3 @@ def _used_fields_that_belong_together(secret: DesiredSecret) -> frozenset[str] |
 
 def _quoted_list(fields: frozenset[str]) -> str:
     return ", ".join(f"`{name}`" for name in sorted(fields))
-
-
-keep_former_names(__name__)

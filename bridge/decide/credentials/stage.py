@@ -40,7 +40,6 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 CAPPED_TTL_SHARE = 0.9
 """Share of the usual TTL; a renewal that grants less has reached the lease's maximum TTL."""
@@ -495,6 +494,3 @@ def lease_action(
         even_used=even_used,
         at=at,
     )
-
-
-keep_former_names(__name__)

@@ -16,7 +16,6 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 
 
 def with_usable_generation(target: SecretTarget, generations: Sequence[Generation]) -> SecretTarget:
@@ -218,6 +217,3 @@ def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
     """
     live = [g for g in generations if g.live and not has_generation_failed(g.mirror)]
     return [g for g in live if not is_rolled_back_by_operator(g.mirror)] or live
-
-
-keep_former_names(__name__)

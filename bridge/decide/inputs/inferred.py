@@ -18,7 +18,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors, VaultView
 from bridge.model.versions.documents import Document, KvDocument, Life, RoleDocument, Unreadable
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 _A_DAY = 86400.0
 
@@ -125,6 +124,3 @@ def _more_informative_vault_read(
     if not isinstance(one, KvDocument):
         return other
     return other if isinstance(other, KvDocument) and other.current > one.current else one
-
-
-keep_former_names(__name__)

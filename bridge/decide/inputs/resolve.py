@@ -31,7 +31,6 @@ from bridge.model.swarm.file_fields import read_request_label
 from bridge.model.swarm.service import Service
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +182,3 @@ def _resolve_label_that_requests_secret(
     if isinstance(file, str):  # the label's value is invalid, and this is the error
         return replace(hold, message=f"{label}: {file}")
     return Mapping(service.name, (file,), AskedBy.LABEL)
-
-
-keep_former_names(__name__)

@@ -38,7 +38,6 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, PathList, Unreadable
 from bridge.model.versions.names import MAX_NAME, is_valid_name
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,6 +432,3 @@ def _hold_if_tree_is_unlistable_or_too_large(
 
 def _hold_for_whole_tree(tree: Tree, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=tree.name, reason=reason, message=message, waits=waits)
-
-
-keep_former_names(__name__)

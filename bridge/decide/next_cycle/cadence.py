@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.plan import Plan
-from bridge.released import keep_former_names
 
 ROLLOUT_POLL_INTERVAL = 1.0
 """Seconds between two reads of the swarm while work is in progress."""
@@ -125,6 +124,3 @@ def pause_after_cycle(
     if left is not None:
         times.append(now + left)
     return max(0.0, min(times) - now)
-
-
-keep_former_names(__name__)

@@ -39,7 +39,6 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import OUTAGE_REASONS
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 _FIRST_RETRY_DELAYS = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
 """Seconds before an action's second try; the pause doubles after each further failure."""
@@ -274,6 +273,3 @@ def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
             # It was rolled back and awaits its verdict. A retry must not inherit its timeout.
             watches[service.id] = replace(before, wanted=frozenset())
     return watches
-
-
-keep_former_names(__name__)

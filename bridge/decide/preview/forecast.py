@@ -49,7 +49,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, StaticDocument
 from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy
-from bridge.released import keep_former_names
 
 _FORECAST_TTL = 10.0 * 365 * 86400
 """Lifetime of a simulated credential in seconds; so long that its expiry plays no part."""
@@ -557,6 +556,3 @@ def is_shown_as_change(action: Action) -> bool:
     if isinstance(action, TendGeneration):
         return action.step in _REVOCATION_STEPS
     return isinstance(action, CreateSecret | MintGeneration | RollService | RemoveSecret)
-
-
-keep_former_names(__name__)

@@ -44,7 +44,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import Unusable
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 _NOT_IN_PLAN_MESSAGE = "it is not part of the plan that is carried out"
 
@@ -223,6 +222,3 @@ def _with_unreviewed_changes_held(
         reason=Reason.NOT_IN_PLAN,
         message=_NOT_IN_PLAN_MESSAGE,
     )
-
-
-keep_former_names(__name__)

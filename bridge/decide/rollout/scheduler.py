@@ -27,7 +27,6 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
-from bridge.released import keep_former_names
 
 LOST_WRITE_WINDOW = 20.0
 """Seconds for which a write whose answer was lost may still take effect (observed: 10 to 16)."""
@@ -389,6 +388,3 @@ def _reason_to_return_to_version_it_had(
     if any(binding.has_lost_file for binding in rollout.ready):
         return Reason.DRIFTED, "somebody has taken its file away"
     return Reason.DRIFTED, "it was moved away from the newest version"
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, TaskHistory
-from bridge.released import keep_former_names
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -368,6 +367,3 @@ class _TopRankedFindings(Mapping[str, ServiceCondition]):
 
     def __len__(self) -> int:
         return len(self.findings)
-
-
-keep_former_names(__name__)

@@ -48,7 +48,6 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -208,6 +207,3 @@ def _holds_for_missing_services(context: Context) -> Iterator[Hold]:
             message = missing_service_message(name, secret, swarm, context.instance)
             missing = Hold(secret=secret.name, reason=reason, message=message, service=name)
             yield unparsed_service_hold(secret.name, name, swarm) or missing
-
-
-keep_former_names(__name__)

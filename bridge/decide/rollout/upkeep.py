@@ -49,7 +49,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONFIRMED
-from bridge.released import keep_former_names
 
 
 def plan_labels_and_pruning(
@@ -238,6 +237,3 @@ def drop_approval_if_obsolete(
     if approval and can_drop_approval(approval, target.mirrors, swarm):
         why = f"the approval of version {approval.version} of {name} no longer applies"
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)
-
-
-keep_former_names(__name__)

@@ -59,7 +59,6 @@ from bridge.model.swarm.spec import FileEdit, Swap, references_after_swap
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -566,6 +565,3 @@ def _hold_for_occupied_target(
     if ours.target != theirs.target:
         message += f", which cannot be beside {ours.target}"
     return _service_file_hold(service, swap.secret, message)
-
-
-keep_former_names(__name__)

@@ -19,7 +19,6 @@ from bridge.decide.services.observed import ServiceObservation
 from bridge.model.cycle.actions import WakeUpdater
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Service, UpdateState
-from bridge.released import keep_former_names
 
 STALL_TOLERANCE = 5.0
 """Seconds without progress that are allowed on top of the engine's own monitor and delay."""
@@ -122,6 +121,3 @@ def _id_of_task_that_stopped_update(service: Service) -> str:
     """Return the id of the task in the engine's update message; empty if it names none."""
     match = _BLAMED_TASK.search(service.update_message)
     return match.group(1) if match else ""
-
-
-keep_former_names(__name__)

@@ -26,7 +26,6 @@ from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -250,6 +249,3 @@ def why_bridge_task_cannot_log_in(
         if document.reason == Reason.LOGIN_REFUSED and document.everywhere:
             return f"the bridge that runs on it cannot log in: {document.message}"
     return ""
-
-
-keep_former_names(__name__)

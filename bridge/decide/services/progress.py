@@ -32,7 +32,6 @@ from bridge.model.swarm.task_history import (
     outcome_of,
 )
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 _EXITED_WITH_0 = "no error, but it exited with code 0, as a task does when its health check fails"
 CLEAN_EXIT_MESSAGE = (
@@ -512,6 +511,3 @@ def seconds_until_timeout(service: Service, watch: TaskWatch, rollout: Rollout) 
     again whenever more new tasks are up than ever before.
     """
     return max(0.0, rollout.timeout + service.monitor + service.delay - watch.idle)
-
-
-keep_former_names(__name__)

@@ -16,7 +16,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 
 HandMadeIdsByName = Mapping[str, tuple[str, ...]]
 """Ids of hand-made Docker secrets, by one of the ``hand_made_base_names`` of their secret."""
@@ -164,6 +163,3 @@ def _use_of_retired_version_in_spec(
         return None  # a rollback is no deploy, whether Swarm's or an operator's
     started = service.update_started or service.written
     return RetiredVersionUse(name=name, started=started, in_spec=True) if started > since else None
-
-
-keep_former_names(__name__)

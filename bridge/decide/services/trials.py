@@ -22,7 +22,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 
 _MAX_INTERRUPTIONS = 2
 """Once deploys have interrupted a proof this often, the alias may be switched without a proof."""
@@ -198,6 +197,3 @@ def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) 
 def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: SwarmView) -> bool:
     others = (swarm.version_by_id.get(other) for other in task.secret_ids - {version.id})
     return any(other and other.quarantined and not other.is_rollout_complete for other in others)
-
-
-keep_former_names(__name__)

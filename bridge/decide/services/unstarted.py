@@ -31,7 +31,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import UNAVAILABLE
 from bridge.model.swarm.service import PAUSED, START_FAILED, Service, ServiceMode, Task
-from bridge.released import keep_former_names
 
 MAX_FAILED_START_SECONDS = 5.0
 """The most seconds for which a task that cannot be started stays in the state ``starting``."""
@@ -225,6 +224,3 @@ def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -
     if any(task.exited_by_itself for task in relevant if task.secret_ids == latest.secret_ids):
         return ""
     return latest.error
-
-
-keep_former_names(__name__)

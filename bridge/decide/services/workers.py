@@ -45,7 +45,6 @@ from bridge.model.swarm.task_history import (
     TaskHistory,
 )
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 MIN_SHARE_OF_USUAL_RUN = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
@@ -468,6 +467,3 @@ def _shortest_run_seconds(runs: Sequence[RunWithExitCode0]) -> float:
     else:
         shortest = min(run.seconds + run.uncertainty for run in runs)  # prefer what is known
     return float(max(1, round(shortest)))
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import group_by_key
-from bridge.released import keep_former_names
 
 _RANK_BY_WARNING = {
     Reason.OVERDUE: Rank.OVERDUE,
@@ -85,6 +84,3 @@ def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold
     return {
         hold.secret: hold for hold in context.unmet if hold.secret in secrets and not hold.service
     }
-
-
-keep_former_names(__name__)

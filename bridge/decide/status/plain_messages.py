@@ -8,7 +8,6 @@ from typing import TypeVar
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.text.engine_phrases import translate_engine_phrases
-from bridge.released import keep_former_names
 
 _Reported = TypeVar("_Reported", Condition, ServiceCondition, Hold, StatusFinding)
 
@@ -18,6 +17,3 @@ def with_plain_message(reported: _Reported) -> _Reported:
     if not reported.message:
         return reported
     return replace(reported, message=translate_engine_phrases(reported.message))
-
-
-keep_former_names(__name__)

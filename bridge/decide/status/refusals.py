@@ -28,7 +28,6 @@ from bridge.model.reasons import OUTAGE_REASONS, Reason
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 
 TRANSIENT_FAILURES_TO_STORE = 4
 """Consecutive failures after which even a transient error is stored: somebody may have to act."""
@@ -186,6 +185,3 @@ def refused_write_blocking_next_version(name: str, swarm: SwarmView) -> RefusedW
     """
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
-
-
-keep_former_names(__name__)

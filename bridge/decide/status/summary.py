@@ -42,7 +42,6 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import group_by_key
-from bridge.released import keep_former_names
 
 
 def assemble_plan(
@@ -273,6 +272,3 @@ def _max_age_deadlines(
         for target in targets
     )
     return {name: age for name, age in ages if age}
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, advice_for_vault_error
 from bridge.model.versions.documents import Unreadable
-from bridge.released import keep_former_names
 
 MAX_PUBLISHED_ERRORS = 200
 """Most secrets that the leader's heartbeat lists one by one; about 30 kB."""
@@ -82,6 +81,3 @@ def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
             continue
         if tree.mirror_all or swarm.aliases_of(context.instance, name):
             yield name
-
-
-keep_former_names(__name__)

@@ -41,7 +41,6 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
-from bridge.released import keep_former_names
 
 
 def adoptable_by_patterns(
@@ -326,6 +325,3 @@ def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
     They are dropped when the bridge stops managing a hand-made Docker secret.
     """
     return frozenset(label for label in labels if label.startswith(PREFIX))
-
-
-keep_former_names(__name__)

@@ -35,7 +35,6 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Unreadable
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -404,6 +403,3 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
         return False  # the newest generation failed, so the retry budget decides on the next (I11)
     # Issue none while a newer generation is being tried: its value may yet fill the aliases.
     return [aliases.due] == _versions_usable_for_aliases(target, swarm, urgent=False)[:1]
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from bridge.model.stored.requests import NEXT_GENERATION, Approval, RequestComma
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 
 
 def approval_of_waiting_version(
@@ -152,6 +151,3 @@ def _is_alias_or_service_on_other_version(
     others = (other for other in versions if other.id != version.id)
     users = (service for other in others for service in swarm.services_by_secret.get(other.id, ()))
     return any(not service.update_would_rerun for service in users)
-
-
-keep_former_names(__name__)

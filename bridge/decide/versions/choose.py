@@ -33,7 +33,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import FILE
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -386,6 +385,3 @@ def _unparsed_object_hold(name: str, unread: UnparsedObject, service: str = "") 
         message=f"the engine's answer on {unread} is unclear",
         service=service,
     )
-
-
-keep_former_names(__name__)

@@ -23,7 +23,6 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import HAND_MADE_VERSION
-from bridge.released import keep_former_names
 
 
 def command_warnings(
@@ -350,6 +349,3 @@ def _remaining_rollback_messages(
     return (
         f"The rollback of {', '.join(rolled_back)} goes on.{stays} Another {command} undoes it.",
     )
-
-
-keep_former_names(__name__)

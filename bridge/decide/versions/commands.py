@@ -18,7 +18,6 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 _QUARANTINES_LIFTED_BY = {
     RequestCommand.RETRY: FAILURE_CAUSES,
@@ -293,6 +292,3 @@ def versions_manually_replaced(
     return tuple(
         (version, moved_away[version.id]) for version in versions if version.id in moved_away
     )
-
-
-keep_former_names(__name__)

@@ -27,7 +27,6 @@ from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import CONTENT
 from bridge.model.versions.source import Identity, hand_made_identity
-from bridge.released import keep_former_names
 
 MAX_EARLIER_READS = 10
 """The limit on earlier versions read to date a new version. Vault keeps this many by default."""
@@ -287,6 +286,3 @@ def _content_dates_kept_when_mirrored_again(
     if was_raw and content.format == Format.RAW and not same_field:
         return None  # another field is another value
     return dates[former.id]
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import DesiredSecret, Format
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.released import keep_former_names
 
 
 def describe_content_change(target: SecretTarget) -> str:
@@ -73,6 +72,3 @@ def why_resync_is_impossible(secret: DesiredSecret) -> str:
     if not why:
         return ""
     return f"{why}: `vault-bridge rotate {secret.name}` makes another one as it is configured now"
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UNFINISHED, Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 
 def is_crashing_after_rollout(
@@ -64,6 +63,3 @@ def is_crashing_after_rollout_or_deploy(
         return False  # the next generation would take the user of the rollback target (I4)
     # The service was deployed with it and has no rollout that could fail, so all its tasks count.
     return _is_crashing_since(0.0, service, version, swarm, now)
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from dataclasses import replace
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import (
-    has_recent_failures,
     may_be_in_crash_loop,
     version_ids_with_needed_value,
 )
@@ -34,19 +33,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import ALLOWED, DELETION, RETIRED, UNUSED, label_names_by_service
-
-# The names that releases have offered here.
-__all__ = [
-    "deletion_marks",
-    "failed_lately",
-    "failing_marks",
-    "gone_marks",
-    "outlived_marks",
-    "plan_deletion_labels",
-    "plan_unused_labels",
-    "quarantine_failing_generation",
-    "unused_marks",
-]
 
 
 def plan_unused_labels(
@@ -228,12 +214,3 @@ def _is_retired_with_newer_good_version(version: SecretVersion, swarm: SwarmView
         version.leased.is_retiring_or_invalid if version.leased else version.declared_unused_at
     )
     return replaced and bool(retired)
-
-
-# Former names, which are released.
-unused_marks = plan_unused_labels
-deletion_marks = plan_deletion_labels
-failed_lately = has_recent_failures
-failing_marks = quarantine_failing_generation
-outlived_marks = quarantine_lost_in_restore
-gone_marks = drop_removed_service_labels

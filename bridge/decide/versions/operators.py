@@ -58,7 +58,6 @@ from bridge.model.versions.labels import (
     ROLLBACK,
     UNUSED,
 )
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -622,6 +621,3 @@ def _complete_request_action(name: str, request: OperatorRequest) -> NoteState:
     return NoteState(
         name, put, {label: request.stored_text}, Reason.WISHED, f"{request.do} is carried out"
     )
-
-
-keep_former_names(__name__)

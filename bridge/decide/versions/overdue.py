@@ -26,7 +26,6 @@ from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import duration_text, parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +150,3 @@ def _oldest_version_in_live_tasks(
         if version.id in world.swarm.secret_ids_of_live_tasks
     )
     return min(live, default=None)
-
-
-keep_former_names(__name__)

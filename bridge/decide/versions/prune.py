@@ -20,7 +20,6 @@ from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 
 def protected_rollback_target_ids(
@@ -329,6 +328,3 @@ def _services_whose_tasks_use(ids: frozenset[str], swarm: SwarmView) -> set[str]
 
 def _join_sorted(names: Collection[str]) -> str:
     return ", ".join(sorted(names))
-
-
-keep_former_names(__name__)

@@ -61,7 +61,6 @@ from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -732,6 +731,3 @@ def content_refusal_for(
 
 def _make_hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:
     return Hold(secret=secret.name, reason=reason, message=message, waits=waits)
-
-
-keep_former_names(__name__)

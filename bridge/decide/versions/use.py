@@ -19,7 +19,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 
 def version_ids_with_needed_value(
@@ -260,6 +259,3 @@ def has_service_run_version(service: Service, version: SecretVersion, swarm: Swa
     if version.is_unproved_for_lack_of_tasks(service.id):
         return False
     return version.finished_rollout_to(service.id) or service.desired_tasks > 0
-
-
-keep_former_names(__name__)

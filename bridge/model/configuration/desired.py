@@ -16,7 +16,6 @@ from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
 from bridge.model.versions.names import docker_base_name_of_file
 from bridge.model.versions.source import Prefix, Source
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -609,6 +608,3 @@ class Desired:
         ):
             text = text.replace(default, "")
         return hashlib.sha256(text.encode()).hexdigest()[:32]
-
-
-keep_former_names(__name__)

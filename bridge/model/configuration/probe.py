@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
-from bridge.released import keep_former_names
-
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Probe:
@@ -119,6 +117,3 @@ class Precheck:
     def __str__(self) -> str:
         """Return the database's URL."""
         return f"{self.engine}://{self.host}:{self.port}/{self.database}"
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from ipaddress import ip_address
 # The login methods are part of this module's interface.
 from bridge.model.configuration.auth import Auth
 from bridge.model.configuration.notification import Receiver
-from bridge.released import keep_former_names
 
 DEFAULT_NAME_IN_VAULT = "swarm-bridge"
 """The policy and role name of the instance ``default``."""
@@ -293,6 +292,3 @@ class Settings:
     http: HttpSettings | None = None
     audit: AuditSettings | None = None
     notify: tuple[Receiver, ...] = ()
-
-
-keep_former_names(__name__)

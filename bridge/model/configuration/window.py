@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from bridge.released import keep_former_names
-
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _SHORT_DAYS = tuple(day[:3] for day in _DAYS)
 _MINUTES_PER_DAY = 24 * 60
@@ -206,6 +204,3 @@ def _parse_weekday(name: str) -> int:
         if name.capitalize() in (day, _SHORT_DAYS[number]):
             return number
     raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)}")
-
-
-keep_former_names(__name__)

@@ -14,8 +14,6 @@ from typing import Any
 from jinja2.sandbox import SandboxedEnvironment, SandboxedFormatter
 from jinja2.utils import Namespace
 
-from bridge.released import keep_former_names
-
 STEP_COST = 16
 """The cost of one step or one list item, in characters."""
 
@@ -254,6 +252,3 @@ METHOD_COSTS: dict[str, Cost] = {
     "translate": _translate_cost,
 }
 """The cost functions of string and number methods, by name."""
-
-
-keep_former_names(__name__)

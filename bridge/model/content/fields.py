@@ -12,7 +12,6 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
-from bridge.released import keep_former_names
 
 FIELDS_VARIABLE = "fields"
 """The template variable that holds all fields."""
@@ -91,6 +90,3 @@ def from_base64(data: bytes, alphabet: Decode) -> bytes | None:
         # Without padding, only non-zero trailing bits reveal that the text was truncated.
         return decoded if encoded.rstrip(b"=") == standard else None
     return decoded if len(encoded) == len(data) else None
-
-
-keep_former_names(__name__)

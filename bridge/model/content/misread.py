@@ -14,7 +14,6 @@ from dataclasses import dataclass
 import jinja2
 
 from bridge.model.content.fields import FIELDS_VARIABLE, field_expression
-from bridge.released import keep_former_names
 
 _EXPRESSION_TOKENS = frozenset({"name", "integer", "float", "operator"})
 _NAME_RUN = re.compile(r"[^\W\d]\w*(?:[./-]\w+)*")
@@ -89,6 +88,3 @@ def field_that_jinja_misreads(
     return next(
         (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""
     )
-
-
-keep_former_names(__name__)

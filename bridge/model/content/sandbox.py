@@ -21,7 +21,6 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from bridge.model.content import costs
 from bridge.model.content.costs import STEP_COST, OverBudget, size_of
 from bridge.model.content.method_names import DICT_METHODS, prefer_fields_to_dict_methods
-from bridge.released import keep_former_names
 
 MAX_STEPS = 1_000_000
 
@@ -233,6 +232,3 @@ def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
         return template.render(variables)
     finally:
         _remaining_budget.reset(token)
-
-
-keep_former_names(__name__)

@@ -29,7 +29,6 @@ from bridge.model.content.misread import (
 from bridge.model.content.sandbox import Sandbox, render
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
-from bridge.released import keep_former_names
 
 MAX_LENGTH = 512_000
 MAX_TOKENS = 20_000
@@ -287,6 +286,3 @@ def _misread_field_name_message(template: str, fields: Mapping[str, Any]) -> str
         name
         and f"`{name}` in the template is not the field {name!r}: write {field_expression(name)}"
     )
-
-
-keep_former_names(__name__)

@@ -33,7 +33,6 @@ from bridge.model.versions.labels import (
     read_labels_with_prefix,
 )
 from bridge.model.versions.source import Identity, Source
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -571,6 +570,3 @@ def affected_names(action: Action) -> tuple[tuple[str, ...], str]:
             return (), action.service_name
         case _:
             return (action.secret,), ""
-
-
-keep_former_names(__name__)

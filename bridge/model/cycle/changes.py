@@ -10,7 +10,6 @@ from enum import StrEnum
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Reason
-from bridge.released import keep_former_names
 
 
 class ChangeKind(StrEnum):
@@ -132,6 +131,3 @@ class Forecast:
             "failed": len(self.failed),
             "unverified": sum(not change.verified for change in self.changes),
         }
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.source import InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -379,6 +378,3 @@ class Condition:
         """
         by_version = {lease.version: lease for lease in self.leases}
         return by_version.get(self.running_version or max(by_version, default=0))
-
-
-keep_former_names(__name__)

@@ -25,7 +25,6 @@ from bridge.model.vault.view import (
     unusable_version_number,
 )
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 
 HOLDER_LABEL = f"{PREFIX}holder"
 
@@ -216,6 +215,3 @@ def read_vault_errors(text: str) -> VaultErrors:
 def leader_lease_config_name(instance: str) -> str:
     """Return the name of the Docker config that records which bridge of an instance leads."""
     return f"{PREFIX}{instance}.leader"
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -319,6 +318,3 @@ class Outcome:
     content_dates: ContentDates | None = field(default=None, kw_only=True)
     created: DockerSecret | None = field(default=None, kw_only=True, compare=False)
     lease_left: bool = field(default=False, kw_only=True)
-
-
-keep_former_names(__name__)

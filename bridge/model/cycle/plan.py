@@ -33,7 +33,6 @@ from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.vault.view import VaultErrors
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING, UNUSED
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -227,6 +226,3 @@ class CycleReport:
     def leads(self) -> bool:
         """Whether this bridge is known to have led during the cycle."""
         return self.plan is not None and not self.leader
-
-
-keep_former_names(__name__)

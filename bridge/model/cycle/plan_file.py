@@ -15,7 +15,6 @@ from functools import cached_property
 from typing import Any
 
 from bridge.model.cycle.changes import Change, ChangeKind
-from bridge.released import keep_former_names
 
 FILE_FORMAT_VERSION = 1
 """The version of the file format. A file with another version is refused."""
@@ -181,6 +180,3 @@ def _differences_from_planned_change(
     elif planned.index != current.index:
         indices = f"version index {planned.index}, now {current.index}"
         yield f"the service {planned.name} was updated since ({indices})"
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 
 ROLLED_BACK = frozenset(
     (UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED, UpdateState.ROLLBACK_PAUSED)
@@ -129,6 +128,3 @@ class RolloutStatus:
         return all(change.record.back for change in self.changes)
 
     down_after: tuple[str, ...] = ()
-
-
-keep_former_names(__name__)

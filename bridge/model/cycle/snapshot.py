@@ -28,7 +28,6 @@ from bridge.model.versions.documents import (
 )
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -211,6 +210,3 @@ def _read_flat_dataclass(raw: list[Any]) -> object:
     if "reason" in arguments:
         arguments["reason"] = Reason(arguments["reason"])
     return value_type(**arguments)
-
-
-keep_former_names(__name__)

@@ -10,8 +10,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from bridge.released import keep_former_names
-
 
 class Event(StrEnum):
     """The ``event`` field of a log line."""
@@ -493,6 +491,3 @@ FIELDS: Mapping[str, tuple[str, str]] = {
 
 COMMON_FIELDS = ("timestamp", "level", "event", "instance", "bridge")
 """The fields that every log line has."""
-
-
-keep_former_names(__name__)

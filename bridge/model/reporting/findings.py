@@ -8,7 +8,6 @@ from typing import Any
 
 from bridge.errors import Exit
 from bridge.model.vault.policy_rule import Rule
-from bridge.released import keep_former_names
 
 
 class Level(StrEnum):
@@ -92,6 +91,3 @@ def missing_rules_suffix(*rules: Rule) -> str:
 def lacks_rights(finding: Finding) -> bool:
     """Return whether a check has found that the Vault policy lacks a right."""
     return bool(finding.missing) and finding.level in {Level.WARNING, Level.ERROR}
-
-
-keep_former_names(__name__)

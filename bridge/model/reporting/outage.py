@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bridge.released import keep_former_names
-
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CredentialDuringOutage:
@@ -71,6 +69,3 @@ class Outage:
     def deadline(self) -> float | None:
         """When the first credential in use stops working if the outage lasts; None if unknown."""
         return min(self.deadlines.values(), default=None)
-
-
-keep_former_names(__name__)

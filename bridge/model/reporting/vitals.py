@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from bridge.model.reporting.outage import Outage
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Unreadable
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +128,3 @@ def vault_outage(view: VaultView) -> Unreadable | None:
     if outage is None and errors and len(errors) == len(view.paths):
         outage = next((result for result in errors if result != NOT_READ_YET), None)
     return outage
-
-
-keep_former_names(__name__)

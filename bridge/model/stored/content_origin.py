@@ -11,7 +11,6 @@ from dataclasses import asdict, dataclass
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +47,3 @@ class ContentOrigin:
             return cls(int(label["version"]), label["created"], rotated, through)
         except PARSE_ERRORS:
             return None
-
-
-keep_former_names(__name__)

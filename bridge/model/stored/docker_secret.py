@@ -16,7 +16,6 @@ from weakref import WeakValueDictionary
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.labels import FILE, FILES_OF, INSTANCE, LAYOUT, PARTS, PREFIX, SOURCE
 from bridge.model.versions.names import docker_base_name_of_file
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
@@ -125,6 +124,3 @@ def read_extra_files(labels: Mapping[str, str]) -> dict[str, StoredFile]:
         return {file: StoredFile(*map(str, part)) for file, part in entries}
     except PARSE_ERRORS:
         return {}
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none
-from bridge.released import keep_former_names
 
 _QUARANTINE_TEXTS = {
     QuarantineCause.FAILURE: "set aside: it failed",
@@ -238,6 +237,3 @@ class VersionHistory:
             filter(None, (self.started_at, parse_seconds_or_none(version.good))), default=0.0
         )
         return TimeSpan(since, until)
-
-
-keep_former_names(__name__)

@@ -46,7 +46,6 @@ from bridge.model.versions.labels import (
     USER,
     VANISHED,
 )
-from bridge.released import keep_former_names
 
 REVOCATION_FAILED = f"{PREFIX}revocation_failed"
 
@@ -282,6 +281,3 @@ class GenerationView:
         if not isinstance(self.lease, Life):
             return False
         return self.lease.ends <= now and now >= self.as_of + 1.0
-
-
-keep_former_names(__name__)

@@ -23,7 +23,6 @@ from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import BLOCKED, QUARANTINE
-from bridge.released import keep_former_names
 
 VERSION_ID_KEY = "Of"
 """The key in a recorded reference that holds the version id, if it differs from ``SecretID``."""
@@ -353,6 +352,3 @@ def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str
         if str(stored["why"]) != mark.why:
             masked[label] = json.dumps(stored | {"why": mark.why})
     return masked
-
-
-keep_former_names(__name__)

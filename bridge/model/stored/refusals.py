@@ -14,7 +14,6 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Identity
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +105,3 @@ class RefusedWrite:
             return cls(Reason(raw["reason"]), message, at, services, step=str(raw.get("step", "")))
         except PARSE_ERRORS:
             return None
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from bridge.model.versions.labels import (
     read_labels_with_prefix,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity
-from bridge.released import keep_former_names
 
 PAUSE = f"{PREFIX}pause"
 REQUEST_PREFIX = f"{PREFIX}wish."
@@ -450,6 +449,3 @@ class AdoptionMatch:
         """
         secret_id, version, created, *same = raw
         return cls(str(secret_id), int(version), str(created), *map(str, same))
-
-
-keep_former_names(__name__)

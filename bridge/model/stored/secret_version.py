@@ -69,7 +69,6 @@ from bridge.model.versions.labels import (
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, display_name_of_version
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, weakref_slot=True)
@@ -824,6 +823,3 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )
-
-
-keep_former_names(__name__)

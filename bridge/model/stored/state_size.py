@@ -10,7 +10,6 @@ from bridge.model.stored.audit_head import AUDIT
 from bridge.model.stored.requests import PAUSE, RESUMED
 from bridge.model.stored.vault_requests import VAULT_REQUESTS
 from bridge.model.versions.labels import COPY, PREFIX, REFUSED, REFUSED_WRITE
-from bridge.released import keep_former_names
 
 MAX_REASON_LENGTH = 1000
 """The maximum length of an operator's reason, in characters."""
@@ -121,6 +120,3 @@ def _label_size(key: str, value: str) -> int:
 
 def _total_size(labels: Mapping[str, str]) -> int:
     return sum(_label_size(key, value) for key, value in labels.items())
-
-
-keep_former_names(__name__)

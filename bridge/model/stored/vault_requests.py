@@ -13,7 +13,6 @@ from enum import StrEnum
 from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 
 VAULT_REQUESTS = f"{PREFIX}vault-requests"
 
@@ -140,6 +139,3 @@ def _answers_to_keep(answers: tuple[RequestAnswer, ...]) -> tuple[RequestAnswer,
 def _read_answer(raw: dict[str, object]) -> RequestAnswer:
     keys = ("created", "result", "message", "request", "by", "at")
     return RequestAnswer(version=int(str(raw["version"])), **{key: str(raw[key]) for key in keys})
-
-
-keep_former_names(__name__)

@@ -37,7 +37,6 @@ from bridge.model.swarm.spec import (
 )
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_version_name
-from bridge.released import keep_former_names
 
 
 def secret_name_in_labels(labels: Mapping[str, str], instance: str) -> str | None:
@@ -197,6 +196,3 @@ def _unrelated_references_keep_order(
 def _file_fields_of(reference: Reference) -> RawReference:
     file: RawReference = reference.write()["File"]
     return file
-
-
-keep_former_names(__name__)

@@ -30,7 +30,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service, Task
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import ALIAS_FILE, ALIAS_OF, ALIASED, FILE, INSTANCE, UNCHANGED
-from bridge.released import keep_former_names
 
 _LABELS_THAT_NEED_MAPPING = (FILE, UNCHANGED, ALIAS_OF, ALIASED)
 
@@ -253,6 +252,3 @@ def _may_service_count_as_having_version(version: SecretVersion, service_id: str
     record = version.open_rollout_record(service_id)
     rolled_out = record is not None and not (record.back or version.id in record.baseline_ids)
     return not (rolled_out or version.quarantine_for(service_id))
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from urllib.parse import quote, quote_plus
 
 from bridge.model.versions.labels import PREFIX
-from bridge.released import keep_former_names
 
 VERSION_PREFIX = r"/v1\.[0-9]+"
 """The prefix of every path, optional only for ``/version``."""
@@ -178,6 +177,3 @@ RIGHTS = (
     *(CONFIGS, CREATE_CONFIG, LABEL_CONFIG, EVENTS),
     *(INFO, SWARM, IMAGE),
 )
-
-
-keep_former_names(__name__)

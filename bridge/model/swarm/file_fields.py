@@ -18,7 +18,6 @@ from typing import Any
 from bridge.model.configuration.desired import FileFields
 from bridge.model.swarm.service import SECRETS_DIRECTORY, short_target
 from bridge.model.versions.labels import PREFIX, WOKEN
-from bridge.released import keep_former_names
 
 _MODE = re.compile(r"0o?([0-7]{1,4})")
 _MAX_MODE = 0o777
@@ -97,6 +96,3 @@ def read_request_label(value: str) -> FileFields | str:
 
 
 _KNOWN_FIELDS = f"{', '.join(_READERS)}, or an empty value"
-
-
-keep_former_names(__name__)

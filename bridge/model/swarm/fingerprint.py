@@ -15,8 +15,6 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from bridge.released import keep_former_names
-
 FINGERPRINT, TEMPLATE_HASH_KEY, UNFORCED_TEMPLATE_HASH_KEY = "Fingerprint", "Frame", "UnforcedFrame"
 """Keys that the guard adds to a TaskTemplate, with fingerprints of the real spec that it hides."""
 
@@ -186,6 +184,3 @@ def _dict_field_or_empty(node: Mapping[str, Any], key: str) -> Mapping[str, Any]
 
 def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from typing import Any
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.versions.names import hand_made_base_names
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -589,6 +588,3 @@ class Task:
     def running(self) -> bool:
         """Whether the task is running and should keep running."""
         return self.state == "running" and self.desired_state == "running"
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from bridge.model.configuration.desired import FileFields
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import VERSION_ID_KEY
 from bridge.model.swarm.service import short_target
-from bridge.released import keep_former_names
 
 RawReference = Mapping[str, Any]
 """A reference in the Engine API's form: ``SecretID``, ``SecretName`` and ``File``."""
@@ -212,6 +211,3 @@ def parallelism_of(update_config: RawReference) -> int:
     The engine omits ``Parallelism`` if it is 0. Without any ``UpdateConfig``, the default is 1.
     """
     return int(update_config.get("Parallelism") or 0) if update_config else 1
-
-
-keep_former_names(__name__)

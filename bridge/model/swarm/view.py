@@ -41,7 +41,6 @@ from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
-from bridge.released import keep_former_names
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")
@@ -831,6 +830,3 @@ def hand_made_secrets_in_use(
         ):
             by_name[secret.name] = own
     return by_name
-
-
-keep_former_names(__name__)

@@ -14,8 +14,6 @@ from __future__ import annotations
 
 import re
 
-from bridge.released import keep_former_names
-
 _UPDATE_STATUS = (
     r" \((?:\w+: )?(?:(?:update|rollback) (?:completed|in progress"
     r"|(?:paused|rolled back) due to failure or early termination of task \w+)"
@@ -105,6 +103,3 @@ def cause_of_failure(why: str) -> str:
     out.
     """
     return translate_engine_phrases(_LEADING_REACTION.sub("", _replace_known_phrases(why)))
-
-
-keep_former_names(__name__)

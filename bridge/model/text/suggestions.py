@@ -7,8 +7,6 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-from bridge.released import keep_former_names
-
 
 def same_name_respelled(name: str, names: Iterable[str]) -> str:
     """Return the known name that differs only in case and separators; empty if there is none."""
@@ -36,6 +34,3 @@ def _find_closest_name(name: str, names: tuple[str, ...]) -> str:
 
 def _without_case_and_separators(name: str) -> str:
     return re.sub(r"[\s_.-]+", "", name).casefold()
-
-
-keep_former_names(__name__)

@@ -6,8 +6,6 @@ import re
 from datetime import UTC, datetime
 from functools import lru_cache
 
-from bridge.released import keep_former_names
-
 _RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
 
 
@@ -76,6 +74,3 @@ def duration_text(seconds: float) -> str:
     fits = (u for u, least in units if not seconds % UNITS[u] and seconds >= least * UNITS[u])
     unit = next(fits, "s")
     return f"{seconds / UNITS[unit]:g}{unit}"
-
-
-keep_former_names(__name__)

@@ -8,7 +8,6 @@ from enum import StrEnum
 
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -76,6 +75,3 @@ class ReadUnit:
 
     def __len__(self) -> int:
         return len(self.sources)
-
-
-keep_former_names(__name__)

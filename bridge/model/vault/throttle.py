@@ -6,8 +6,6 @@ from collections import deque
 from collections.abc import Iterable
 from math import inf
 
-from bridge.released import keep_former_names
-
 PAUSE = 1.0
 """Seconds without polling after a 429, the default interval of a rate limit quota."""
 
@@ -51,6 +49,3 @@ class Throttle:
                 self._since, slowed = now, True
             self._last_path = api_path
         return slowed
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView
 from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 
 def writer_of(created_by: Mapping[str, object]) -> str:
@@ -146,6 +145,3 @@ class VaultView:
             isinstance(document, Unreadable) and document.reason == Reason.LOGIN_REFUSED
             for document in self.paths.values()
         )
-
-
-keep_former_names(__name__)

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
-from bridge.released import keep_former_names
 
 
 class Deletion(StrEnum):
@@ -251,6 +250,3 @@ class CredentialState:
 _NOT_QUERIED = VAULT_UNAVAILABLE | {Reason.LOOKING_AGAIN}
 
 Document = KvDocument | RoleDocument | StaticDocument | IssuerDocument | PathList
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from typing import Any, TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.source import Identity, Source, source_from_label
-from bridge.released import keep_former_names
 
 PREFIX = "vault-bridge."
 INSTANCE = f"{PREFIX}instance"
@@ -217,6 +216,3 @@ _BY_SERVICE = (
     RESTARTS,
     UPTIME,
 )
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ from functools import lru_cache
 
 from bridge.model.versions.labels import PREFIX, source_label
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
-from bridge.released import keep_former_names
 
 _MAX_DOCKER_NAME = 64
 """Docker's limit on the length of a secret or config name."""
@@ -126,6 +125,3 @@ def rotation_name(instance: str, secret: str, identity: Identity) -> str:
     parts = [instance, source_label(identity.source), identity.path_created]
     parts += [] if identity.path_created == ROLE_PATH_CREATED else [identity.created]
     return f"{secret}@{identity.version}-{short_digest_suffix(*parts)}"
-
-
-keep_former_names(__name__)

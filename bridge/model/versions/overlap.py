@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
-from bridge.released import keep_former_names
-
 
 @dataclass(frozen=True, slots=True)
 class LiveVersions:
@@ -63,6 +61,3 @@ def overlaps(steps: Iterable[LiveVersions]) -> Iterator[Overlap]:
             overlap, versions = None, set()
     if overlap:
         yield overlap
-
-
-keep_former_names(__name__)

@@ -22,7 +22,6 @@ from typing import Any, ClassVar, Protocol
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import CredentialState, Deletion, Document, Unreadable
-from bridge.released import keep_former_names
 
 _KINDS: list[type[Source]] = []
 
@@ -409,6 +408,3 @@ def hand_made_identity(source: Source, created: float) -> Identity:
     """
     exact = datetime.fromtimestamp(created, UTC).isoformat(timespec="microseconds")
     return Identity(source, ROLE_PATH_CREATED, HAND_MADE_VERSION, exact.replace("+00:00", "Z"))
-
-
-keep_former_names(__name__)

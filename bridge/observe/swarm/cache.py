@@ -38,7 +38,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
-from bridge.released import keep_former_names
 
 FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
@@ -394,6 +393,3 @@ def is_service_in_steady_state(service: Service, tasks: Iterable[Task]) -> bool:
 def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
     """Return the ids of the Docker secrets that a service and its unfinished tasks refer to."""
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.reporting.events import Event as Told
-from bridge.released import keep_former_names
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
@@ -136,6 +135,3 @@ class EventListener:
                 error=describe_traceback(error),
             )
         self._reported = type(error)
-
-
-keep_former_names(__name__)

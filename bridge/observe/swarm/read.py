@@ -81,7 +81,6 @@ from bridge.model.versions.labels import (
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.cache import MAX_SERVICES_READ_BY_ID, ObjectsToRefresh, SwarmObservation
 from bridge.observe.swarm.parsed import ParseCache
-from bridge.released import keep_former_names
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
@@ -691,6 +690,3 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
         force_counter=_force_update_counter({"TaskTemplate": raw.get("Spec")}),
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
     )
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.cache import ObjectsToRefresh, SwarmCache, SwarmObservation
 from bridge.observe.swarm.parsed import ParseCache
 from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container
 from bridge.servers.swarm import Swarm
@@ -125,6 +124,3 @@ class SwarmWatcher:
             # A service was removed in the meantime.
             pass
         return None
-
-
-keep_former_names(__name__)

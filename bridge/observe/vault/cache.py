@@ -15,7 +15,6 @@ from dataclasses import replace
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 MAX_TIMEOUTS_IN_A_ROW = 3
 """Most consecutive requests that may time out.
@@ -258,6 +257,3 @@ def _has_newer_version_or_more_paths(
 
 
 _NEVER = float("inf")
-
-
-keep_former_names(__name__)

@@ -13,7 +13,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Life, Unknown, Unreadable
 from bridge.observe.vault.cache import MAX_TIMEOUTS_IN_A_ROW
 from bridge.observe.vault.read import look_up_generation
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 
 REQUESTS_PER_LOOKUP = 2
@@ -166,6 +165,3 @@ class LeaseLookups:
         leased = version.leased
         ours = version.instance == self._instance
         return ours and leased is not None and leased.is_tracked
-
-
-keep_former_names(__name__)

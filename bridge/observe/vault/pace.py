@@ -25,7 +25,6 @@ from bridge.observe.vault.schedule import (
     request_count_including_listings,
     seconds_between_tree_listings,
 )
-from bridge.released import keep_former_names
 from bridge.sources.static.source import StaticRoles
 
 QUIET_RPS = 2.0
@@ -204,6 +203,3 @@ class RecentlyChangedPaths:
         for source in [source for source, until in self._until.items() if until <= now]:
             del self._until[source]
         return max(SHORTEST_PERIOD, len(self._until) / QUIET_RPS)
-
-
-keep_former_names(__name__)

@@ -23,7 +23,6 @@ from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.cache import VaultAnswers
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import ReadUnits
@@ -229,6 +228,3 @@ def parse_lifetime(raw: Json, now: float) -> Life:
         failed=revoke_error,
         renewable=raw.get("renewable") is not False,
     )
-
-
-keep_former_names(__name__)

@@ -11,7 +11,6 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
@@ -148,6 +147,3 @@ class RequestPathWatcher:
             return read_kv_version_metadata(vault, self._path)
         except VaultError as error:
             return error
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from collections.abc import Collection, Iterable, Sequence
 from bridge.model.backoff import backoff_delay
 from bridge.model.vault.folder import ReadUnit
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.released import keep_former_names
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
@@ -291,6 +290,3 @@ SHORTEST_PERIOD = 1.0
 LONGEST_PERIOD = 30.0
 MAX_POLL_SHARE_OF_RPS = 0.75
 """Largest share of ``max_rps`` for polling; the rest is for leases."""
-
-
-keep_former_names(__name__)

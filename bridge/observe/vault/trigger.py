@@ -18,7 +18,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Trigger
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Prefix, Source
-from bridge.released import keep_former_names
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 
@@ -176,6 +175,3 @@ def _is_source_named_in_paths(source: Source, paths: set[str], unknown: set[str]
         return any(path.startswith(source.place) for path in unknown)
     # A role has several paths: creds/, roles/, static-creds/, rotate-role/.
     return source.leased and any(source.holds_role(path.rpartition("/")[2]) for path in paths)
-
-
-keep_former_names(__name__)

@@ -36,7 +36,6 @@ from bridge.observe.vault.schedule import (
     VaultSchedule,
     seconds_between_tree_listings,
 )
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.servers.vault import Vault
@@ -673,6 +672,3 @@ class VaultWatcher:
 def _hold_back_seconds(period: float) -> float:
     """Return the seconds for which to hold a change back, so that other paths are read too."""
     return min(period * 1.25, LONGEST_HOLD_BACK)
-
-
-keep_former_names(__name__)

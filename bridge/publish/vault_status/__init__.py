@@ -11,7 +11,6 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
-from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import Log, describe_traceback
@@ -137,6 +136,3 @@ class _StatusWriterThread(threading.Thread):
             self._writer.withdraw_heartbeat("Failing", report.trouble)
         else:
             self._writer.withdraw_heartbeat("Stopped", "another bridge is taking over")
-
-
-keep_former_names(__name__)

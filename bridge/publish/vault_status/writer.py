@@ -27,7 +27,6 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.publish.vault_status.copies import CachedDocument, DocumentCache
-from bridge.released import keep_former_names
 from bridge.report.outage import describe_outage
 from bridge.report.vault_status.documents import (
     ALL,
@@ -409,6 +408,3 @@ class StatusWriter:
         )
         self._patched[source] = text, self._clock()
         del self._unannotated[source]
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -85,6 +84,3 @@ class HttpResponse:
 
 RouteHandler = Callable[[BridgeState], HttpResponse]
 """Returns the answer for one path. The server's thread calls it, one request at a time."""
-
-
-keep_former_names(__name__)

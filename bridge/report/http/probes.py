@@ -13,7 +13,6 @@ from bridge.model.reporting.vitals import (
     vault_problem_message,
 )
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.outage import describe_outage
@@ -180,6 +179,3 @@ def problems_needing_operator(report: CycleReport) -> Iterator[str]:
     for (secret, service_name, reason), message in messages.items():
         subject = " on ".join(filter(None, (secret or "all secrets", service_name)))
         yield f"{subject}: {message} ({reason})"
-
-
-keep_former_names(__name__)

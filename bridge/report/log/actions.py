@@ -26,7 +26,6 @@ from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
@@ -263,6 +262,3 @@ def _subject_of_secret_swap(
         rotation=rotated.rotation if rotated else "",
         docker_secret=swap.to_name,
     )
-
-
-keep_former_names(__name__)

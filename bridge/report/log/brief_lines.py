@@ -9,7 +9,6 @@ from bridge import encode
 from bridge.model.advice.step import Setting
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, Event
-from bridge.released import keep_former_names
 from bridge.report.remedies import remedy
 
 _IN_LIVE_LINES = frozenset(
@@ -100,6 +99,3 @@ def _log_line_as_sentence(
         service, settings = str(line.get("service", "")), configured.get(name, ())
         advice = remedy(reason, name, service, kind=kinds.get(name, ""), configured=settings)
     return f"{sentence}\n  To do: {advice}" if advice else sentence
-
-
-keep_former_names(__name__)

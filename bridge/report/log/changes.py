@@ -16,7 +16,6 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.reporting.events import Event
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 from bridge.runtime.logs import Log, describe_traceback
 
 MAX_SIMILAR_LINES = 5
@@ -238,6 +237,3 @@ class LifecycleLog:
         if self._error_type is not None:
             self._log.info(Event.CYCLES_RESUMED)
         self._error_type = None
-
-
-keep_former_names(__name__)

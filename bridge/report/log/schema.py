@@ -7,7 +7,6 @@ from typing import Any
 
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS, Event
-from bridge.released import keep_former_names
 
 Json = dict[str, Any]
 
@@ -66,6 +65,3 @@ def log_event_table_lines() -> Iterator[str]:
     for event, definition in EVENTS.items():
         fields = ", ".join(f"`{name}`" for name in definition.has) or "-"
         yield f"| `{event}` | {definition.level} | {definition.meaning} | {fields} |"
-
-
-keep_former_names(__name__)

@@ -7,9 +7,7 @@ reports them, so a problem appears once.
 from bridge.report.metrics.exporter import (
     CYCLE_BUCKETS,
     LAG_BUCKETS,
-    LEADER_STALE_SECONDS,
     OPEN_METRICS,
-    PROMETHEUS_TEXT,
     ROLL_BUCKETS,
     Metrics,
     action_name,
@@ -19,14 +17,7 @@ __all__ = [
     "CYCLE_BUCKETS",
     "LAG_BUCKETS",
     "OPEN_METRICS",
-    "OUTDATED",
     "ROLL_BUCKETS",
-    "TEXT",
     "Metrics",
     "action_name",
 ]
-
-
-# Former names, which are released.
-OUTDATED = LEADER_STALE_SECONDS
-TEXT = PROMETHEUS_TEXT

@@ -9,8 +9,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from bridge.released import keep_former_names
-
 PREFIX = "vault_bridge_"
 
 
@@ -290,6 +288,3 @@ STAGES = MIRRORED, FIRST_TASK, LAST_TASK = "mirrored", "first_task", "last_task"
 
 ROLL_OUTCOMES = BEGUN, CONVERGED, FAILED, WENT_BACK = "begun", "converged", "failed", "went_back"
 """Values of the label ``outcome`` of ``rolls_total``."""
-
-
-keep_former_names(__name__)

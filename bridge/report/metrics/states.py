@@ -17,7 +17,6 @@ from bridge.model.reporting.vitals import vault_problem_message
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import NOT_READ_YET
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.metrics import definitions as names
 from bridge.report.metrics.definitions import Metric
@@ -225,6 +224,3 @@ def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[Ga
     yield gauge(names.WATCH_PERIOD, ((), period))
     yield gauge(names.WATCH_PERIOD_WANTED, ((), wanted_period or period))
     yield gauge(names.CREDENTIAL_EXPIRES, ((), report.credential_ends))
-
-
-keep_former_names(__name__)

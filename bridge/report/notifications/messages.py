@@ -9,7 +9,6 @@ from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 from bridge.report.next_step import next_step, without_lease_ids
 from bridge.report.notifications.problems import SWARM_UNAVAILABLE, CycleFacts, ProblemSubject
 from bridge.report.remedies import remedy
@@ -190,6 +189,3 @@ def _last_sentence_of_notification(cause: str) -> str:
     if cause == SWARM_UNAVAILABLE:
         return "Services keep what they have; nothing is rotated until a manager answers."
     return "`vault-bridge status` shows more."
-
-
-keep_former_names(__name__)

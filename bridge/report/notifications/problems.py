@@ -16,7 +16,6 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.reporting.events import Event
 from bridge.model.reporting.outage import Outage
-from bridge.released import keep_former_names
 from bridge.report.outage import describe_outage
 from bridge.report.status.table import first_expiry_sentence
 
@@ -280,6 +279,3 @@ def _one_off_event(outcome: Outcome, world: World, instance: str) -> OneOffEvent
         return None  # neither a repeated value nor `resync` is a rotation
     description = f"{previous.name} was replaced by {new.name}"
     return OneOffEvent(Topic.ROTATED, action.secret, Reason.CONVERGED, description)
-
-
-keep_former_names(__name__)

@@ -15,7 +15,6 @@ from dataclasses import replace
 from urllib.parse import parse_qs
 
 from bridge import __version__
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.page.rows import RowContext, details_of, rows_of
 from bridge.report.page.summary import banners, bridge_status_lines, headline, reason_counts
@@ -115,6 +114,3 @@ def rows_matching_search(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
     """Return the rows that contain every search word of the query, whatever their section."""
     words = query.text.lower().split()
     return tuple(row for row in rows if all(word in row.search_text for word in words))
-
-
-keep_former_names(__name__)

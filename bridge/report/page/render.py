@@ -16,7 +16,6 @@ from markupsafe import Markup, escape
 from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
 from bridge.report.page.states import (
@@ -130,6 +129,3 @@ def _quote_for_data_url(markup: str) -> str:
 def _backticks_to_code_tags(text: str) -> Markup:
     """Escape a text, and mark the parts between backticks as code."""
     return Markup(re.sub(r"`([^`]+)`", r"<code>\1</code>", str(escape(text))))  # noqa: S704
-
-
-keep_former_names(__name__)

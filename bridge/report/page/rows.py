@@ -19,7 +19,6 @@ from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step
 from bridge.report.page.rotations import rotations_of, timeline_of
@@ -323,6 +322,3 @@ def vault_ui_url(address: str, source: Source) -> str:
     parameters += [f"namespace={quote(source.namespace, safe='')}"] if source.namespace else []
     tail = "?" + "&".join(parameters) if parameters else ""
     return f"{address.rstrip('/')}/ui/vault/secrets/{mount}/{path}{tail}"
-
-
-keep_former_names(__name__)

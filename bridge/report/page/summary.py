@@ -16,7 +16,6 @@ from bridge.model.reporting.vitals import (
     vault_outage,
     vault_problem_message,
 )
-from bridge.released import keep_former_names
 from bridge.report.http.answers import BridgeState
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
@@ -223,6 +222,3 @@ def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
 def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
     """Return how many rows have each reason, the most frequent first."""
     return dict(Counter(row.reason for row in rows).most_common())
-
-
-keep_former_names(__name__)

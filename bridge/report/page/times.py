@@ -5,7 +5,6 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from bridge.model.text.times import rounded_duration_text
-from bridge.released import keep_former_names
 
 _UNITS = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 
@@ -46,6 +45,3 @@ def exact_time(at: float) -> str:
 def count_with_noun(number: int, noun: str) -> str:
     """Return a number with its noun: ``1 task``, ``1,000 secrets``."""
     return f"{number:,} {noun}" + ("" if number == 1 else "s")
-
-
-keep_former_names(__name__)

@@ -12,7 +12,6 @@ from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 from bridge.report.status.aliases import AliasSummary
 from bridge.report.status.marks import StoredNote
 
@@ -372,6 +371,3 @@ class PageView:
     total: int
     query: Query
     all_details: bool
-
-
-keep_former_names(__name__)

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import Any
 
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
-from bridge.released import keep_former_names
 
 PROXY_SOCKET = "/run/engine/engine.sock"
 """Socket of the stack's proxy, in a volume that only the proxy and the bridge mount."""
@@ -107,6 +106,3 @@ def permitted_engine_calls_json() -> list[dict[str, Any]]:
         }
         for right in RIGHTS
     ]
-
-
-keep_former_names(__name__)

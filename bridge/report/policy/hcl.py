@@ -12,7 +12,6 @@ from bridge import encode
 from bridge.errors import BridgeError, Exit
 from bridge.keys.durations import duration
 from bridge.model.vault.policy_rule import Rule
-from bridge.released import keep_former_names
 
 MAX_POLICY_BYTES = 1024 * 1024 - 4096
 """Vault's default limit for a string in a request and for a Raft entry, less room for a header."""
@@ -119,6 +118,3 @@ def _equals_stored_value(key: str, wanted: str, stored: object) -> bool:
     if isinstance(stored, int):
         return duration(wanted) == stored
     return wanted == stored
-
-
-keep_former_names(__name__)

@@ -10,7 +10,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
 from bridge.report.vault_status.requests import request_reader_rules, requester_rules
 from bridge.report.vault_status.rules import status_reader_rules, status_writer_rules
@@ -453,6 +452,3 @@ def login_role_write(
 ) -> VaultWrite:
     """Return the write that creates the role that the bridge logs in as."""
     return VaultWrite.of(login_role_path(vault), **_login_role_fields(desired, vault, kept))
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.model.configuration.settings import (
     vault_policy_and_role_name,
 )
 from bridge.model.vault.policy_rule import Rule
-from bridge.released import keep_former_names
 from bridge.report.policy.hcl import InexpressiblePolicy, VaultWrite
 from bridge.report.policy.rules import (
     credential_issuing_rules,
@@ -204,6 +203,3 @@ def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[
             f"{DEFAULT_NAME_IN_VAULT}` first"
         )
         yield "# to keep the existing names."
-
-
-keep_former_names(__name__)

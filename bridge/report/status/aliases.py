@@ -8,7 +8,6 @@ from typing import Any
 from bridge.decide.versions.aliases import services_restarted_by_deploy
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -100,6 +99,3 @@ def _alias_json(line: AliasSummary) -> dict[str, Any]:
         "version": line.version,
         "services": list(line.services),
     }
-
-
-keep_former_names(__name__)

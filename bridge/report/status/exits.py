@@ -10,7 +10,6 @@ from bridge.errors import Exit
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
-from bridge.released import keep_former_names
 
 if TYPE_CHECKING:
     from bridge.model.cycle.changes import Forecast
@@ -86,6 +85,3 @@ def _without_rolled_back_services(condition: Condition) -> Condition:
     expected = (Reason.SET_ASIDE, Reason.HAND_MADE_IN_USE)
     remaining = tuple(service for service in services if service.reason not in expected)
     return replace(condition, services=remaining, message="")
-
-
-keep_former_names(__name__)

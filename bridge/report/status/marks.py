@@ -13,7 +13,6 @@ from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds_or_none, timestamp
-from bridge.released import keep_former_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +99,3 @@ def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> I
                 name = "a removed service"
             subject = f"{label} on {name}" if name else label
             yield StoredNote(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
-
-
-keep_former_names(__name__)

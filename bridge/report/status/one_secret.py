@@ -22,7 +22,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.model.vault.view import NOT_QUERIED
-from bridge.released import keep_former_names
 from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
 from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.messages import detail_lines
@@ -303,6 +302,3 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
         "marks": [str(mark) for mark in stored_notes_of(condition.name, versions, swarm)],
         "next_deploy_restarts": services_restarted_by_next_deploy(condition.name, swarm, instance),
     }
-
-
-keep_former_names(__name__)

@@ -8,13 +8,11 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
-from bridge.keys.durations import duration_text
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.snapshot import Snapshot
-from bridge.model.text.times import rounded_duration_text, timestamp
+from bridge.model.text.times import duration_text, rounded_duration_text, timestamp
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 
 def leader_json(holder: LeaderLeaseHolder | None) -> dict[str, Any] | None:
@@ -133,6 +131,3 @@ def print_credential_expiry(expires: float | None, console: Console, now: float)
         f" in {rounded_duration_text(expires - now)}."
     )
     console.print(Text(text, style="bold" if expires - now < CREDENTIAL_WARNING_SECONDS else ""))
-
-
-keep_former_names(__name__)

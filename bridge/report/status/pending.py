@@ -14,7 +14,6 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
-from bridge.released import keep_former_names
 
 _NO_BRIDGE_MESSAGE = "it waits for a bridge, and none runs"
 
@@ -120,6 +119,3 @@ def _with_pending_request(
         cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
     return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
-from bridge.released import keep_former_names
 from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.report.terminal.rows import (
@@ -438,6 +437,3 @@ def _reason_and_message_json(
     secret: str, service: str, cause: Hold | Condition | ServiceCondition
 ) -> dict[str, Any]:
     return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}
-
-
-keep_former_names(__name__)

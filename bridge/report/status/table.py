@@ -17,7 +17,6 @@ from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import rounded_duration_text, timestamp
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
-from bridge.released import keep_former_names
 from bridge.report.next_step import (
     next_step,
     step_for_unchecked_credential,
@@ -468,6 +467,3 @@ def first_expiry_sentence(conditions: Iterable[Condition], now: float) -> str:
         else f"expired {rounded_duration_text(now - at)} ago"
     )
     return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."
-
-
-keep_former_names(__name__)

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from rich.cells import cell_len
 from rich.text import Text
 
-from bridge.released import keep_former_names
 from bridge.report.terminal.progress import LiveProgress, RollProgress
 from bridge.report.terminal.rows import DONE, FAILED, ROLLING, abbreviated_list, counted
 
@@ -113,6 +112,3 @@ def _duration(seconds: float) -> str:
     if minutes < 60:  # noqa: PLR2004
         return f"{minutes}m{rest:02}s" if minutes else f"{rest}s"
     return f"{minutes // 60}h{minutes % 60:02}m"
-
-
-keep_former_names(__name__)

@@ -17,7 +17,6 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 
 
@@ -355,6 +354,3 @@ def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool =
     if planned:  # a plain `sync` would also apply changes that nobody reviewed
         next_step = "Make a new plan for the rest: `vault-bridge plan --out FILE`."
     return " ".join([*sentences, next_step])
-
-
-keep_former_names(__name__)

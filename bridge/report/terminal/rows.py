@@ -18,7 +18,6 @@ from rich.text import Text
 
 from bridge import encode
 from bridge.model.reasons import State
-from bridge.released import keep_former_names
 
 # Colours that can be read on dark and on light backgrounds.
 # Yellow, cyan and green text is hard to read on white. So these colours are a background, below
@@ -199,6 +198,3 @@ def abbreviated_list(names: Collection[str], between: str = ", ", *, rest: str =
 
 _MAX_NAMES = 5
 """Maximum number of names in a sentence."""
-
-
-keep_former_names(__name__)

@@ -38,7 +38,6 @@ from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, ReasonFamily, State
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.report.next_step import sole_affected_service, with_credential_expiry_sentence
 from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE
 from bridge.sources.pki.source import PkiRole
@@ -326,6 +325,3 @@ def _vault_kv_command(command: str, source: Source, *flags: str) -> str:
 
 def _namespace_flag(source: Source) -> list[str]:
     return [f"-namespace={source.namespace}"] if source.namespace else []
-
-
-keep_former_names(__name__)

@@ -28,7 +28,6 @@ from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import Certificate, FormerValueState
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
@@ -315,6 +314,3 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     if status.phase == Phase.BAKING:
         return any(change.record.back for change in status.changes)
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)
-
-
-keep_former_names(__name__)

@@ -16,8 +16,6 @@ from typing import Any, Literal, TypeVar
 
 from pydantic import TypeAdapter
 
-from bridge.released import keep_former_names
-
 HEARTBEAT = "bridge"
 INDEX = "index"
 SECRETS = "secrets/"
@@ -317,6 +315,3 @@ def parse_status_document(kind: type[_T], data: object) -> _T | None:
 @cache
 def _pydantic_adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
-
-
-keep_former_names(__name__)

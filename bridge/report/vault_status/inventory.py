@@ -15,7 +15,6 @@ from math import inf
 from bridge.errors import Exit
 from bridge.model.reasons import NOT_CONFIGURED, UNREACHABLE, Reason, State
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import INDEX, SECRETS, RowPage, SecretRow
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import (
@@ -177,6 +176,3 @@ def row_exit_code(row: SecretRow) -> Exit:
         return Exit.UNREACHABLE
     is_well = row.state in (State.SYNCED, State.ROLLING) or row.reason in NOT_CONFIGURED
     return Exit.DONE if is_well and not row.overdue else Exit.HELD
-
-
-keep_former_names(__name__)

@@ -30,7 +30,6 @@ from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 
 
@@ -279,6 +278,3 @@ def _same_versions_used_by_other_secrets(
     if not shared:
         return []
     return [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]
-
-
-keep_former_names(__name__)

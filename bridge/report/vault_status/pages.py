@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
-from bridge.released import keep_former_names
 from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus
@@ -174,6 +173,3 @@ def _version_creation_time(status: SecretStatus) -> str | None:
         return status.since.created
     candidates = (status.complete, None if status.rotate_on else status.seen)
     return next((v.created for v in candidates if v and v.version == number), None)
-
-
-keep_former_names(__name__)

@@ -30,7 +30,6 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
@@ -740,6 +739,3 @@ def _first_version_with_same_content(version: SecretVersion | None) -> Version |
 
 def _vault_path(source: Source) -> str:
     return f"{source.mount}/{source.place}"
-
-
-keep_former_names(__name__)

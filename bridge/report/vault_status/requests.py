@@ -12,7 +12,6 @@ from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.vault.policy_rule import Rule
-from bridge.released import keep_former_names
 
 REQUESTS = "requests"
 
@@ -126,6 +125,3 @@ def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
         answers = f"{status.mount}/data/{status.prefix}/{instance}/{REQUESTS}"
         rules.append(Rule(answers, ("read",), "read the answers"))
     return tuple(rules)
-
-
-keep_former_names(__name__)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.policy_rule import Rule
-from bridge.released import keep_former_names
 from bridge.sources.kv.source import KvPath
 
 
@@ -76,6 +75,3 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
     sources = desired.sources if requests else [secret.source for secret in desired.secrets]
     trees = {f"{tree.place.mount}/metadata/{tree.place.place}*": True for tree in desired.trees}
     return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import parse_seconds, rounded_duration_text
-from bridge.released import keep_former_names
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -653,6 +652,3 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
     return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)
-
-
-keep_former_names(__name__)

@@ -8,7 +8,6 @@ from dataclasses import replace
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.version_name import VersionName
-from bridge.released import keep_former_names
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.unconfirmed_users import unconfirmed_users_warning
 from bridge.report.vault_status.documents import SecretStatus
@@ -220,6 +219,3 @@ def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> Secre
 def _steps_for_operators_text(obstacles: Sequence[Obstacle]) -> str:
     steps = [obstacle.step for obstacle in obstacles if obstacle.step]
     return f"{ASK_OPERATORS} {'. Also '.join(steps)}" if steps else ""
-
-
-keep_former_names(__name__)

@@ -21,7 +21,6 @@ from urllib3 import HTTPConnectionPool
 from urllib3.connection import HTTPConnection
 
 from bridge.model.configuration.settings import SshAddress
-from bridge.released import keep_former_names
 
 CONNECT_TIMEOUT = 10
 """Timeout in seconds for connecting and for the ssh server's first answer."""
@@ -241,6 +240,3 @@ def diagnose_ssh_failure(code: int, stderr: str) -> SshFailed:
     lines = [line.strip() for line in stderr.splitlines() if line.strip()]
     last_line = "".join(c for c in (lines[-1] if lines else "") if c.isprintable())[:200]
     return SshFailed(f"ssh: {last_line or f'exit code {code}'}", "try `ssh` to it by hand")
-
-
-keep_former_names(__name__)

@@ -10,8 +10,4 @@ login.
 from bridge.servers.vault.client import Vault
 from bridge.servers.vault.leases import IssuedCredential, Leases
 
-__all__ = ["Issued", "IssuedCredential", "Leases", "Vault"]
-
-
-# Former names, which are released.
-Issued = IssuedCredential
+__all__ = ["IssuedCredential", "Leases", "Vault"]

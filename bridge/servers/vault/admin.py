@@ -19,10 +19,10 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.documents import find_mount
-from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
+from bridge.servers.vault.http import Http, RateLimit
 
 _AUTH_METHODS = "sys/auth"
 
@@ -140,6 +140,3 @@ def _admin_request_error(error: HttpError, path: str, capability: str) -> VaultR
     return VaultRefused(
         Reason.VAULT_REFUSED, f"Vault refuses {capability} of {path} ({error.text})"
     )
-
-
-keep_former_names(__name__)

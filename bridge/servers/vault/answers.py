@@ -15,7 +15,6 @@ import requests
 
 from bridge.errors import DatabaseUnreachable, NotVault, VaultUnreachable
 from bridge.model.text.masking import mask_database_text, mask_statement
-from bridge.released import keep_former_names
 
 MAX_RETRY_AFTER = 60.0
 """Upper limit in seconds for ``Retry-After``."""
@@ -233,6 +232,3 @@ _NO_CONNECTION = re.compile(
     r"|conn closed|broken pipe|\bEOF\b|(: |i/o |selection )timeout[:,; ]|i/o timeout|timed out"
     r"|deadline exceeded|starting up|shut(ting)? ?down\b|no such host|code = Unavailable"
 )
-
-
-keep_former_names(__name__)

@@ -22,7 +22,6 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import is_renewal
-from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault
@@ -178,6 +177,3 @@ def _conflicts_with_pending_write(pending: _PendingWrite, action: Action) -> boo
             return boot_clock() < pending.since + max(MIN_RENEWAL_RETRY_SECONDS, running.patience)
         case _:
             return True
-
-
-keep_former_names(__name__)

@@ -13,11 +13,11 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.folders import FolderMetadataLister, PathLister
-from bridge.servers.vault.http import Http, HttpError, Json, RateLimit
+from bridge.servers.vault.http import Http, RateLimit
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_path
@@ -296,6 +296,3 @@ def _new_login(
     http = Http(settings, limit)
     http.cancellation = http.cancellation.for_background_thread()
     return limit, Login(http, settings.auth, clock, token, tokenless=tokenless)
-
-
-keep_former_names(__name__)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from bridge.errors import LoginRefused
 from bridge.model.configuration.auth import Auth
 from bridge.model.configuration.auth.method import SecretIdFile
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.servers.vault.http import Http, Json
+from bridge.servers.vault.answers import Json
+from bridge.servers.vault.http import Http
 from bridge.servers.vault.wrapping import unwrap_secret_id
 
 Files = tuple[bytes, ...]
@@ -117,6 +117,3 @@ class LoginCredential:
                 text = unwrap_secret_id(self._http, text, mount=self._auth.mount, file=file.path)
             self._last_secret_id = content, text
         return self.secret_id
-
-
-keep_former_names(__name__)

@@ -13,8 +13,7 @@ from urllib.parse import quote
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.vault.folder import Folder
-from bridge.released import keep_former_names
-from bridge.servers.vault.http import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.listing import list_folder
 from bridge.servers.vault.session import Session, data_of, error_for_response
 
@@ -193,6 +192,3 @@ def _parse_stored_document(metadata: Json, data: Json | None = None) -> StoredDo
     created = parse_nanoseconds(metadata["created_time"]) / 1e9
     lifetime = parse_seconds(metadata.get("deletion_time") or "", inf) - created
     return StoredDocument(int(metadata["version"]), created, lifetime, data)
-
-
-keep_former_names(__name__)

@@ -19,8 +19,7 @@ from bridge.model.reasons import Reason
 from bridge.model.vault.folder import CachedResponse, Folder, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix
-from bridge.released import keep_former_names
-from bridge.servers.vault.http import HttpError
+from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.kv import KvClient
 from bridge.servers.vault.listing import list_folder, scan_folder
 from bridge.servers.vault.session import Session, error_for_response
@@ -227,6 +226,3 @@ class PathLister:
         return (
             self._kv.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
         )
-
-
-keep_former_names(__name__)

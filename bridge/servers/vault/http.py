@@ -34,14 +34,12 @@ from hvac.utils import remove_nones
 from bridge.errors import Cancelled, NotVault, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.vault.throttle import PAUSE, Throttle
-from bridge.released import keep_former_names
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.counters import VAULT, RequestOutcome
 from bridge.servers.vault.answers import (
     HttpError,
     Json,
     outage_from_error,
-    without_quoted_statement,
 )
 from bridge.servers.vault.control_groups import (
     HeldByControlGroup,
@@ -49,20 +47,6 @@ from bridge.servers.vault.control_groups import (
     is_held_by_control_group,
 )
 from bridge.servers.vault.transport import base_url, connection_error, open_session
-
-__all__ = [
-    "Answer",
-    "Api",
-    "Http",
-    "HttpError",
-    "HvacAdapter",
-    "Json",
-    "RateLimit",
-    "without_quoted_statement",
-    "without_statement",
-]
-
-Answer = HttpError  # its name in earlier releases
 
 TIMEOUT = (3.0, 10.0)
 """Timeouts in seconds: for connecting, and for the answer to a read."""
@@ -467,11 +451,3 @@ def _json_or_none(answer: requests.Response) -> Any:
         return answer.json() if answer.content else None
     except ValueError:
         return None
-
-
-# Former names, which are released.
-without_statement = without_quoted_statement
-Api = HvacAdapter
-
-
-keep_former_names(__name__)

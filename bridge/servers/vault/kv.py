@@ -9,9 +9,8 @@ from bridge import encode
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.http import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, missing_mount_error
 
 _MOUNT_CACHE_SECONDS = 60.0
@@ -171,6 +170,3 @@ def _possible_path_corrections(path: Source) -> Iterator[tuple[str, str]]:
         for candidate in (below if first in _API_SEGMENTS else "", rest):
             if mount and candidate and (mount, candidate) != (path.mount, path.place):
                 yield mount, candidate
-
-
-keep_former_names(__name__)

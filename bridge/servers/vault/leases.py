@@ -20,14 +20,9 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
-from bridge.servers.vault.http import (
-    PROXY_REPLACES_TOKENS_HINT,
-    STANDBY_RETRY_PAUSES,
-    HttpError,
-    Json,
-)
-from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL, Roles
+from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, STANDBY_RETRY_PAUSES
+from bridge.servers.vault.roles import Roles
 from bridge.servers.vault.session import (
     Session,
     data_of,
@@ -35,16 +30,6 @@ from bridge.servers.vault.session import (
     refusal_remedy,
     translating_post_errors,
 )
-
-__all__ = [
-    "VAULTS_OWN_MAX",
-    "VAULT_DEFAULT_MAX_TTL",
-    "Issued",
-    "IssuedCredential",
-    "Leases",
-    "database_error_in_answer",
-    "refused_statement",
-]
 
 CUSTODY_RENEWAL_INCREMENT = "87600h"
 """Renewal increment for a custody token. Vault caps it at its maximum, which sets the expiry."""
@@ -395,12 +380,3 @@ def _hint_for_refused_custody_token(error: HttpError) -> str:
         return f"set `token_num_uses=0` {_ON_LOGIN_ROLE}"
     hint = "`vault-bridge policy` prints the role and what the bridge's token needs for it"
     return error.with_login_hint(hint)
-
-
-# Former names, which are released.
-refused_statement = database_error_in_answer
-VAULTS_OWN_MAX = VAULT_DEFAULT_MAX_TTL
-Issued = IssuedCredential
-
-
-keep_former_names(__name__)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from urllib.parse import quote
 
 from bridge.errors import VaultUnreachable
-from bridge.servers.vault.http import HttpError
+from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.session import Session, data_of
 
 NO_LIMIT = 1_000_000

@@ -24,11 +24,10 @@ from bridge.model.configuration.auth import Auth
 from bridge.model.configuration.auth.approle import AppRole
 from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.text.times import parse_nanoseconds
-from bridge.released import keep_former_names
-from bridge.servers.vault.answers import REFUSED_TOKEN_HINT
+from bridge.servers.vault.answers import REFUSED_TOKEN_HINT, HttpError, Json
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
-from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
+from bridge.servers.vault.http import Http, HvacAdapter
 from bridge.servers.vault.login_end import LoginEnd, ReplacementWatch, read_login_end
 from bridge.servers.vault.token_expiry import (
     TokenExpiry,
@@ -712,6 +711,3 @@ class Login:
                 hint="nothing is tried for a while, because Vault locks roles out; a restart of"
                 " the bridge tries at once",
             )
-
-
-keep_former_names(__name__)

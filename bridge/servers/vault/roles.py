@@ -10,9 +10,8 @@ from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.http import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, error_for_response
 from bridge.servers.vault.user_locations import where_role_keeps_database_users
 
@@ -162,6 +161,3 @@ def _role_ttls_capped_by_mount(mount: RoleDocument, role: Source, data: Json) ->
 def _is_unknown_api_path(error: HttpError) -> bool:
     markers = ("unsupported path", "no handler for route")
     return error.not_found and any(marker in error.text for marker in markers)
-
-
-keep_former_names(__name__)

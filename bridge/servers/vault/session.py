@@ -15,8 +15,8 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import Folder
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
-from bridge.servers.vault.http import Http, HttpError, HvacAdapter, Json
+from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.http import Http, HvacAdapter
 from bridge.servers.vault.login import Login
 
 READ_TRIES = 3
@@ -272,6 +272,3 @@ def _should_stop_retrying(state: RetryCallState) -> bool:
     return _retry_after_header_seconds(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(
         state
     )
-
-
-keep_former_names(__name__)

@@ -12,9 +12,8 @@ from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument, StaticRole
 from bridge.model.versions.source import RoleSet
-from bridge.released import keep_former_names
 from bridge.runtime.clock import Clock
-from bridge.servers.vault.http import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, error_for_response, missing_mount_error
 
 
@@ -138,6 +137,3 @@ def _error_for_static_role_request(
     if _UNKNOWN_ROLE.search(error.text) and not error.forbidden:
         return missing_mount_error(error, source) or absent
     return error_for_response(error, source, api_path, capability, absent=absent, asked=role)
-
-
-keep_former_names(__name__)

@@ -8,7 +8,8 @@ from math import inf
 
 from bridge.errors import PARSE_ERRORS, NotVault, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
-from bridge.servers.vault.http import HttpError, HvacAdapter, Json
+from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.http import HvacAdapter
 from bridge.servers.vault.login_end import SHORT_LIFETIME
 
 _PROBE_INCREMENT = 10 * 365 * 86400

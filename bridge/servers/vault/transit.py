@@ -7,7 +7,7 @@ import base64
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import TransitKey
 from bridge.model.reasons import Reason
-from bridge.servers.vault.http import HttpError
+from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.session import Session, data_of, translating_post_errors
 
 _MALFORMED = r"invalid (base64 )?signature|supplied signature"

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 
 from bridge.errors import LoginRefused, VaultUnreachable
-from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, Http, HttpError
+from bridge.servers.vault.answers import HttpError
+from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, Http
 
 
 def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:

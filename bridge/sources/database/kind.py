@@ -17,7 +17,6 @@ from bridge.model.text.statements import may_revocation_leave_user, statements_a
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
     TERMINATE_CONNECTIONS_SQL,
@@ -232,6 +231,3 @@ def _why_role_ttls_are_too_short(
             " the role's `max_ttl` higher, or `rotate_before`"
         )
     return None
-
-
-keep_former_names(__name__)

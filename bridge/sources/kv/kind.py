@@ -15,7 +15,6 @@ from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
-from bridge.released import keep_former_names
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
@@ -317,6 +316,3 @@ def _check_tree_size_and_permissions(
         assert isinstance(first, KvPath)  # noqa: S101 - narrows the type
         _, read = Kv().rules(first)
         yield from check_permission_to_read_values(vault, first, read, where)
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.model.stored.user_location import UserLocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import check_role_ttls
 from bridge.sources.database.statements import (
@@ -184,6 +183,3 @@ def _check_for_fields_split_across_secrets(
     for hold in holds_for_fields_split_across_secrets(desired):
         if hold.secret in names:
             yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 
 _ENDPOINTS_FOLLOWED_BY_ROLE = ("creds", "sts")
 
@@ -112,6 +111,3 @@ def digest_of_request_parameters(data: Mapping[str, Any]) -> str:
     """Return a hash of request parameters that does not depend on their order."""
     text = json.dumps(data, sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16] if data else ""
-
-
-keep_former_names(__name__)

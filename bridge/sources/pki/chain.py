@@ -12,8 +12,6 @@ from urllib.parse import urlsplit
 from cryptography import x509
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from bridge.released import keep_former_names
-
 Certificate = x509.Certificate
 
 _REVOCATION_URL_PATH = re.compile(
@@ -140,6 +138,3 @@ def _matches_name_constraint(text: str, tree: x509.GeneralName) -> bool:
     if not domain or domain.startswith("."):
         return host.endswith(domain)
     return host == domain or host.endswith(f".{domain}")
-
-
-keep_former_names(__name__)

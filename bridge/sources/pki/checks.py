@@ -18,7 +18,6 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
-from bridge.released import keep_former_names
 from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, rounded_up_duration
 from bridge.sources.pki import keystore, names, requests
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PkiRole
@@ -178,6 +177,3 @@ def check_certificate_lifetime(
             yield Finding(
                 Level.OK, where, f"certificates of {source} last {rounded_up_duration(lifetime)}"
             )
-
-
-keep_former_names(__name__)

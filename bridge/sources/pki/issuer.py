@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import IssuerDocument
-from bridge.released import keep_former_names
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, PkiRole
@@ -156,6 +155,3 @@ def _why_issuer_cannot_sign(
         if name := chain.name_forbidden_by_constraints(issuer, host_names(source), source.ip_sans):
             return f"the name constraints of the issuer {chain.subject_name(issuer)} forbid {name}"
     return ""
-
-
-keep_former_names(__name__)

@@ -15,7 +15,6 @@ from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import IssuerDocument
 from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
-from bridge.released import keep_former_names
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.checks import clock_skew_message
@@ -88,6 +87,3 @@ def _with_labels_and_keystores(
         for file, password in passwords.items()
     }
     return replace(credential, labels=labels, files=files)
-
-
-keep_former_names(__name__)

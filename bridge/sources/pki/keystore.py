@@ -9,7 +9,6 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
-from bridge.released import keep_former_names
 from bridge.runtime.text_files import MIB, read_text
 
 
@@ -55,6 +54,3 @@ def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) ->
     return Concealed(
         pkcs12.serialize_key_and_certificates(alias.encode(), key, certificate, issuers, encryption)
     )
-
-
-keep_former_names(__name__)

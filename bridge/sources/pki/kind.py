@@ -21,7 +21,6 @@ from bridge.model.stored.leased import Leased
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
-from bridge.released import keep_former_names
 from bridge.sources.checks import check_capabilities
 from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
 from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
@@ -222,6 +221,3 @@ def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
     return Rule(
         f"{source.mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True
     )
-
-
-keep_former_names(__name__)

@@ -9,7 +9,6 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from bridge.released import keep_former_names
 from bridge.sources.pki.source import PkiRole
 
 Role = Mapping[str, Any]
@@ -158,6 +157,3 @@ def _messages_for_refused_uri_sans(source: PkiRole, role: Role) -> Iterator[str]
     for uri in source.uri_sans:
         if not any(_matches_vault_glob(uri, glob) for glob in allowed):
             yield f"{source} does not allow {uri}: add it to its `allowed_uri_sans`"
-
-
-keep_former_names(__name__)

@@ -14,7 +14,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
 from bridge.model.text.times import exact_timestamp, parse_seconds
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
-from bridge.released import keep_former_names
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
 
@@ -170,6 +169,3 @@ def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
     if not answer.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")
-
-
-keep_former_names(__name__)

@@ -18,7 +18,6 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.source import Identity, Source, StoredLease, StoredVersion
-from bridge.released import keep_former_names
 
 FIELDS = ("certificate", "private_key", "issuing_ca", "ca_chain")
 
@@ -219,6 +218,3 @@ class PkiRole(Source):
         """Describe a certificate that became invalid without the bridge revoking it."""
         del leased
         return f"the certificate of {docker_name} was revoked in Vault, or expired"
-
-
-keep_former_names(__name__)

@@ -23,7 +23,6 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
 from bridge.model.versions.labels import ROLE
 from bridge.model.versions.source import Identity, Source
-from bridge.released import keep_former_names
 from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
     TERMINATE_CONNECTIONS_SQL,
@@ -290,6 +289,3 @@ def _check_rotation_schedules(
             "a long `rotation_period` is safer"
         )
         yield Finding(Level.WARNING, where, message)
-
-
-keep_former_names(__name__)

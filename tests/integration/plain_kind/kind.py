@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from bridge.model.identity import ONE_LIFE, Identity
-from bridge.model.rule import Rule
-from bridge.model.source import Source
-from bridge.model.vault_view import Document, KvDocument, KvVersion
-
 from bridge.errors import VaultRefused
 from bridge.keys.base import Model
 from bridge.keys.values import VaultPath
 from bridge.model.reasons import Reason
+from bridge.model.vault.policy_rule import Rule
+from bridge.model.versions.documents import Document, KvDocument, KvVersion
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.sources.kind import Kind
 from tests.integration.plain_kind.source import PlainPath
 
@@ -45,7 +43,7 @@ class Plain(Kind[PlainPath, PlainSection]):
         """Return a document with the path's only version."""
         data = self._read(vault, source, patient=patient)
         number = int(data["version"])
-        return KvDocument(ONE_LIFE, number, {number: KvVersion(data["written"])})
+        return KvDocument(ROLE_PATH_CREATED, number, {number: KvVersion(data["written"])})
 
     def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
         """Return the fields other than ``version`` and ``written``."""

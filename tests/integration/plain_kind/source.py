@@ -6,11 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from bridge.model.identity import Identity
-from bridge.model.source import Source
-from bridge.model.vault_view import Document, KvDocument
-
 from bridge.model.reasons import Reason
+from bridge.model.versions.documents import Document, KvDocument
+from bridge.model.versions.source import Identity, Source
 
 
 @dataclass(frozen=True, slots=True)

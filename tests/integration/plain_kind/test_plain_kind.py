@@ -7,11 +7,11 @@ from contextlib import closing
 
 import pytest
 import yaml
-from bridge.model.plan import Plan
 
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.loop import Loop
+from bridge.model.cycle.plan import Plan
 from bridge.report.policy import policy_hcl
 from bridge.report.status import status_json
 from bridge.sources import kinds

@@ -6,7 +6,6 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import (
     HEARTBEAT_INTERVAL,
     INDEX,
@@ -22,6 +21,7 @@ from bridge.report.vault_status.verdict import (
     wait_verdicts,
 )
 from tests.model.judges.wording import messages_hold_no_command, no_advised_key_is_set
+from tests.support.status_documents import build_status_documents
 
 _REUSING = StatusDocumentBuilder()
 """Sees the cycles one after another, as the writer's does."""

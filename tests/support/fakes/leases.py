@@ -15,7 +15,8 @@ from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import RoleDocument
-from bridge.servers.vault.leases import VAULT_DEFAULT_MAX_TTL, IssuedCredential
+from bridge.servers.vault.leases import IssuedCredential
+from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.database.source import DatabaseRole
 from tests.support.fakes.store import Clock, Json
 

@@ -15,10 +15,10 @@ from bridge.model.configuration.desired import (
     Rollout,
 )
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
+from tests.support.status_documents import build_status_documents
 
 
 class Shop(Bench):

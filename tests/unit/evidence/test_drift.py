@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bridge.evidence.drift import DriftRecorder
-from bridge.evidence.overlap import Overlap, overlaps_from_records
+from bridge.evidence.overlap import overlaps_from_records
 from bridge.evidence.records import RecordAuthor
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Outcome, Result
@@ -20,6 +20,7 @@ from bridge.model.swarm.service import Service, Task, UpdateState
 from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.times import timestamp
+from bridge.model.versions.overlap import Overlap
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
 BACK: Mapping[str, Any] = {

@@ -19,13 +19,13 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.report.status.exits import exit_code, sync_exit_code
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.one_secret import version_state
 from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
+from tests.support.status_documents import build_status_documents
 from tests.unit.decide.aliases.stack import Stack
 
 

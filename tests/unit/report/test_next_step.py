@@ -17,7 +17,6 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_la
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
-from bridge.released.vault_status import build_status_documents
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.table import lease_lines, unchecked_credential_lines
 from bridge.report.vault_status.advice import to_do
@@ -40,6 +39,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 from tests.unit.decide.credentials.certificate_scenes import HOUR, ISSUER, REVOKES, certificate
 from tests.unit.report.row_scenes import instance_of, paused
 from tests.unit.report.wait_scenes import BAKED, DESIRED, FAILED, swarm

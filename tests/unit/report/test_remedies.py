@@ -8,7 +8,7 @@ import pytest
 
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.released.remedies import remedy_of
+from bridge.report.next_step import next_step
 from bridge.report.remedies import remedy
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.kinds import KINDS
@@ -71,8 +71,8 @@ def _failed(name: str, kind: str, *services: str) -> Condition:
 
 
 def test_remedy_names_the_service_if_only_one_is_affected() -> None:
-    assert "`docker service logs api`" in remedy_of(_failed("db", "kv", "api"))
-    assert "`docker service logs SERVICE`" in remedy_of(_failed("db", "kv", "api", "worker"))
+    assert "`docker service logs api`" in next_step(_failed("db", "kv", "api"))
+    assert "`docker service logs SERVICE`" in next_step(_failed("db", "kv", "api", "worker"))
 
 
 def test_message_for_several_kinds_has_a_remedy_for_each() -> None:

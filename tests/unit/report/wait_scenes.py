@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import HeartbeatDocument, Index
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.support.builders import (
@@ -18,6 +17,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 
 DESIRED = desired_of("api")
 BAKED, RETIRED = {GOOD: PATH_CREATED}, {GOOD: PATH_CREATED, UNUSED: PATH_CREATED}

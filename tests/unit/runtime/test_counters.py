@@ -15,7 +15,7 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.runtime.counters import ENGINE, VAULT, Counters, RequestOutcome
 from bridge.servers.swarm import Swarm
-from bridge.servers.vault.http import Answer, Http, RateLimit
+from bridge.servers.vault.http import Http, HttpError, RateLimit
 from tests.support.fakes import FakeEngine
 
 
@@ -24,7 +24,7 @@ def _counted(
 ) -> Mapping[RequestOutcome, int]:
     """Return the non-zero counts that an action adds."""
     before = counters.counts()
-    with suppress(BridgeError, Answer):
+    with suppress(BridgeError, HttpError):
         act()
     return {e: n - before[e] for e, n in counters.counts().items() if n != before[e]}
 

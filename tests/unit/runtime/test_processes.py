@@ -23,7 +23,7 @@ def test_bridge_host_variable_overrides_the_host_name(
 
 def test_child_processes_inherit_no_new_privs() -> None:
     program = (
-        "import subprocess, bridge.processes as p; p.refuse_new_privileges();"
+        "import subprocess, bridge.runtime.processes as p; p.refuse_new_privileges();"
         "subprocess.run(['grep', 'NoNewPrivs', '/proc/self/status'])"
     )
     process = subprocess.run(

@@ -17,7 +17,6 @@ from bridge.model.configuration.auth.cert import CertLogin
 from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import Format
-from bridge.released.first_files import stack_with_status_service
 from bridge.setup.first_config import (
     PROXY_ADDRESS,
     Answers,
@@ -157,12 +156,6 @@ def test_a_stack_that_moves_to_the_guard_equals_a_new_one(port: int | None) -> N
     moved = stack_with_guard(stack_text(BASE, port=port))
     assert moved
     assert yaml.safe_load(moved) == yaml.safe_load(stack_text(BASE, guard=True, port=port))
-
-
-@pytest.mark.parametrize("guard", [False, True])
-def test_a_stack_that_is_published_later_equals_a_new_one(guard: bool) -> None:
-    later = stack_with_status_service(stack_text(BASE, guard=guard), 8443)
-    assert yaml.safe_load(later) == yaml.safe_load(stack_text(BASE, guard=guard, port=8443))
 
 
 def test_a_stack_with_the_guard_asks_for_haproxy_only_to_publish() -> None:

@@ -12,7 +12,6 @@ from bridge.cli import cli
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import FileFields
-from bridge.released.first_files import secrets_of
 
 COMPOSE = """\
 services:
@@ -53,12 +52,6 @@ def test_converted_output_can_be_included(tmp_path: Path) -> None:
         ("tls-key", "shop_api"): (FileFields(target="/etc/key.pem", uid="1000", mode=0o440),),
         ("plain", "shop_worker"): (FileFields(target="plain"),),
     }
-
-
-def test_secrets_of_takes_parsed_data():
-    secrets, others, _ = secrets_of(yaml.safe_load(COMPOSE), "shop", "{name}", "v")
-    assert secrets[1].files["shop_api"] == {"target": "/etc/key.pem", "uid": "1000", "mode": "0440"}
-    assert others == ("local",)
 
 
 @pytest.fixture

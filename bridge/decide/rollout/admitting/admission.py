@@ -24,7 +24,6 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import PAUSED
-from bridge.released import keep_former_names
 
 
 def admit_changes(
@@ -143,6 +142,3 @@ def _first_gate_hold_for_each_change(case: AdmissionInput) -> Iterator[Hold]:
             if hold := gate(case, binding):
                 yield hold
                 break
-
-
-keep_former_names(__name__)

@@ -30,7 +30,6 @@ from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
-from bridge.released import keep_former_names
 
 
 def coordinate_alias_switch(
@@ -231,6 +230,3 @@ def _services_blocking_alias_switch(
     if binding.wanted is None or binding.wanted.is_rollout_complete:
         return []
     return services_with_untried_files(binding.wanted, binding.target.secret, rollout.context.swarm)
-
-
-keep_former_names(__name__)

@@ -43,7 +43,6 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.swarm.service import PAUSED, UNFINISHED, UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.released import keep_former_names
 
 UPDATE_STATUS_DELAY = 3.0
 """Seconds for which a sent update counts as running: ``UpdateStatus`` is absent after a write."""
@@ -580,6 +579,3 @@ def _report_progressing(rollout: ServiceRollout, changes: _Changes) -> RolloutSt
     if only_rollbacks or service.update == UpdateState.ROLLBACK_STARTED:
         return replace(rollout.status, phase=Phase.ROLLING_BACK, in_flight=True)
     return replace(rollout.status, phase=Phase.PROGRESSING, in_flight=True)
-
-
-keep_former_names(__name__)

@@ -45,7 +45,6 @@ from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import INSTANCE
-from bridge.released import keep_former_names
 
 _REASON_BY_DELETION = {
     Deletion.DELETED: Reason.VERSION_DELETED,
@@ -731,6 +730,3 @@ def hold_conflicting_files(bindings: Mapping[str, Binding], swarm: SwarmView) ->
         else:
             references = after
     return held
-
-
-keep_former_names(__name__)

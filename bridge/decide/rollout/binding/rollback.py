@@ -43,7 +43,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
-from bridge.released import keep_former_names
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -552,6 +551,3 @@ def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:
                 Step("give it another version", Command("rollback", to="N")),
             )
     return ()
-
-
-keep_former_names(__name__)

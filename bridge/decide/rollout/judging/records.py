@@ -45,7 +45,6 @@ from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
 from bridge.model.versions.source import InvalidatedBy
-from bridge.released import keep_former_names
 
 REASON_BY_QUARANTINE_CAUSE = {
     QuarantineCause.FAILURE: Reason.ROLL_FAILED,
@@ -635,6 +634,3 @@ def _needs_blocked_label(service: Service, version: SecretVersion, target: Secre
         if other.id in service.secret_ids and not other.open_rollout_record(service.id):
             return False  # the service has baked on this version, or on a newer one
     return not any(service.id in other.blocks for other in newer)
-
-
-keep_former_names(__name__)

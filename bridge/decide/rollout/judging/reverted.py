@@ -34,7 +34,6 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
-from bridge.released import keep_former_names
 
 
 def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
@@ -324,6 +323,3 @@ def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
             if not version.is_blocked_for(service.id):
                 changes.append(SecretChange(version, record))
     return changes
-
-
-keep_former_names(__name__)

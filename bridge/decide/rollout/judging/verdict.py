@@ -41,7 +41,6 @@ from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import CRASH_OUTCOMES, RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
-from bridge.released import keep_former_names
 
 
 class BlamelessVerdict(Enum):
@@ -398,6 +397,3 @@ def _did_version_become_good_without_service(rollout: ServiceRollout, change: Se
     return any(
         v.is_rollout_complete and not v.quarantined and not target.why_withheld(v) for v in baseline
     )
-
-
-keep_former_names(__name__)

@@ -39,7 +39,6 @@ from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import cause_of_failure
-from bridge.released import keep_former_names
 
 TIME_FOR_VERDICT = 20.0
 """Seconds after an update starts in which no crash loop is reported, so a verdict comes first."""
@@ -492,6 +491,3 @@ def _report_failed_operator_rollback(rollout: ServiceRollout, binding: Binding) 
             steps = (step_to_restore_former_version(target, service_id) or undo,)
         rank = Rank.VERSION_FAILED
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)
-
-
-keep_former_names(__name__)

@@ -20,7 +20,6 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
-from bridge.released import keep_former_names
 
 
 def pending_requests_to_apply_file_fields(
@@ -85,6 +84,3 @@ def _lacks_configured_file_fields(rollout: ServiceRollout, name: str) -> bool:
         bool(is_open or rollout.bindings[name].files.changes)
         and not rollout.service.update_would_rerun
     )
-
-
-keep_former_names(__name__)

@@ -34,7 +34,6 @@ from bridge.model.versions.labels import (
     ROLL,
     UNUSED,
 )
-from bridge.released.vault_status import build_status_documents
 from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
@@ -58,6 +57,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 
 ROTATED = NOW - 5000
 LABEL = f"{DEPLOY}id-api"

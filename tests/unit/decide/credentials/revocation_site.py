@@ -21,12 +21,12 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.inventory import row_exit_code
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
+from tests.support.status_documents import build_status_documents
 
 CONTENT = Content(format=Format.RAW, field="password")
 DB = DesiredSecret(

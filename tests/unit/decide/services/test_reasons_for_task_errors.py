@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from bridge.decide.services.unstarted import reason_for_task_start_error, steps_for_scheduler_error
+from bridge.model.advice.sentences import format_steps
 from bridge.model.reasons import Reason
-from bridge.released.remedies import reason_of
 from tests.support.builders import service_of, task_of
 
 API = service_of("api")
@@ -26,9 +27,9 @@ API = service_of("api")
     ],
 )
 def test_each_filter_of_the_scheduler_has_its_remedy(form, error, remedy):
-    reason, message = reason_of(API, form.format(error))
-    assert reason == Reason.CANNOT_BE_SCHEDULED
-    assert remedy in message
+    text = form.format(error)
+    assert reason_for_task_start_error(text) == Reason.CANNOT_BE_SCHEDULED
+    assert remedy in format_steps(steps_for_scheduler_error(API, text), service=API.name)
 
 
 @pytest.mark.parametrize(
@@ -45,7 +46,9 @@ def test_each_filter_of_the_scheduler_has_its_remedy(form, error, remedy):
     ],
 )
 def test_only_a_failed_pull_is_a_missing_image(error, is_image):
-    assert reason_of(API, error)[0] == (Reason.IMAGE_MISSING if is_image else Reason.CANNOT_START)
+    assert reason_for_task_start_error(error) == (
+        Reason.IMAGE_MISSING if is_image else Reason.CANNOT_START
+    )
 
 
 @pytest.mark.parametrize(

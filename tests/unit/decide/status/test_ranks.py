@@ -9,7 +9,6 @@ from rich.console import Console
 
 from bridge.decide.cycle import decide_with_steps
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
-from bridge.decide.status import summary
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.memory import Memory, PendingConfirmation
 from bridge.model.cycle.ranks import Rank
@@ -127,17 +126,3 @@ def test_crashes_during_an_update_are_not_exit_0(update_age, crash_age, tasks_up
     tasks = [*RUNNING[:tasks_up], ended(3, ago=crash_age + 5), ended(4, ago=crash_age)]
     world = world_of(document(2), [secret_of(2, labels=GOOD)], [api], tasks)
     assert bool(exit_code(plan_of(desired_of("api"), world))) is is_reported
-
-
-@pytest.mark.parametrize("problem", WORST_FIRST[:-1])
-def test_the_released_functions_still_build_the_condition(problem):
-    decided = decided_with(problem)
-    context, services = decided.context, decided.services
-    without = summary.services_without(decided.plan.holds, context).get("db", ())
-    built = summary.condition_of(
-        decided.versions.targets[0], services.users["db"], context, without, None
-    )
-    (condition,) = summary.with_standing([built], context.swarm, "default", services.rollouts)
-    assert condition.reason == problem
-    assert condition.services == decided.plan.conditions[0].services
-    assert services.users["db"][0].conditions["db"].reason == condition.services[0].reason

@@ -6,9 +6,9 @@ import pytest
 
 from bridge.model.configuration.desired import Format
 from bridge.model.reasons import Reason, State
-from bridge.released.vault_status import build_status_documents
 from tests.model.harness.operated import Operated, entry
 from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, THIRD
+from tests.support.status_documents import build_status_documents
 
 HELD = State.HELD, Reason.CONTENT_DAMAGED
 WARNED = State.SYNCED, Reason.CONTENT_DAMAGED

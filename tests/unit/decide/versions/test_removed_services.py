@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.marks import gone_marks
+from bridge.decide.versions.marks import drop_removed_service_labels
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
@@ -110,6 +110,8 @@ def test_unconfigured_secret_is_cleaned_up_but_not_another_bridges() -> None:
         secret_of(1, instance="other", docker_name="theirs_v1", labels=labels),
         replace(unmanaged_secret("handmade"), labels=labels),
     )
-    ((note,),) = gone_marks("default", SwarmView(as_of=0.0, secrets=secrets, services=(), tasks=()))
+    ((note,),) = drop_removed_service_labels(
+        "default", SwarmView(as_of=0.0, secrets=secrets, services=(), tasks=())
+    )
     assert isinstance(note, Annotate)
     assert note.docker_name == "former_v1"

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bridge.model.advice.table import ALIAS
+from bridge.model.advice.step import ALIAS
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import EVENTS, Event
 from bridge.report.log.brief_lines import brief_formatter

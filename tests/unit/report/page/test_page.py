@@ -15,6 +15,7 @@ from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.history import TimeSpan
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
 from bridge.model.stored.secret_version import SecretVersion
@@ -31,23 +32,13 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
-from bridge.released.remedies import read_page
 from bridge.report.http.answers import BridgeState
 from bridge.report.page import ALL_DETAILS, page_of, read_query
 from bridge.report.page.render import render_page, security_headers, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import vault_ui_url
 from bridge.report.page.times import ago, relative_time, two_unit_duration
-from bridge.report.page.view import (
-    Attention,
-    PageView,
-    Query,
-    Rotation,
-    Row,
-    Severity,
-    StatusLine,
-    TimeSpan,
-)
+from bridge.report.page.view import Attention, PageView, Query, Rotation, Row, Severity, StatusLine
 from bridge.report.remedies import remedy
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
@@ -550,12 +541,6 @@ def test_a_remedy_names_the_secret_and_the_service() -> None:
     assert "`vault-bridge approve db`" in remedy(Reason.NEEDS_APPROVAL, "db", kind="kv")
     assert "--no-trunc api`" in remedy(Reason.CANNOT_START, "db", "api", kind="kv")
     assert remedy(Reason.UP_TO_DATE, "db", kind="kv") == ""
-    page = "| `A` | x | nothing |\n| `B` | x | see [it](../how-to/b.md#c) or [d](d.md) |\n"
-    page += "| `C` | x | write one<br>`database`, `kv.lease`: wait<br>`static`: nothing |\n"
-    assert read_page(page) == {
-        "B": {"": "see it (docs/how-to/b.md) or d (docs/d.md)"},
-        "C": {"": "write one", "database": "wait", "kv.lease": "wait", "static": ""},
-    }
 
 
 def test_a_current_secret_without_a_service_shows_no_rollout():

@@ -19,7 +19,6 @@ from bridge.model.stored.marks import BlockedRollout
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import BLOCKED, GOOD
-from bridge.released.vault_status import build_status_documents
 from bridge.report.next_step import step_sentences
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import print_status
@@ -40,6 +39,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 from tests.unit.decide.credentials.certificate_scenes import ISSUER, REVOKES, certificate
 from tests.unit.decide.rollout.job_scenes import MIGRATE, at_zero
 from tests.unit.report.row_scenes import held

@@ -14,7 +14,6 @@ from bridge.cli.wait.follow import closing_lines
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status import inventory, inventory_output, pages
 from bridge.report.vault_status.advice import RequestPath, to_do
 from bridge.report.vault_status.documents import (
@@ -39,6 +38,7 @@ from tests.support.builders import (
     service_of,
     wanted,
 )
+from tests.support.status_documents import build_status_documents
 from tests.unit.report.row_scenes import held, instance_of, paused
 from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, FAILED, RETIRED, status_of, swarm
 
@@ -158,7 +158,10 @@ def test_a_secret_of_a_dead_bridge_becomes_overdue_by_vaults_clock():
 @pytest.mark.parametrize("message", ["", "<" * 1000, "\N{SNOWMAN}" * 1000, '"' * 1000])
 def test_no_page_exceeds_the_smallest_storage_entry(message):
     rows = [SecretRow(secret=f"secret{n}", state="Held", message=message) for n in range(1000)]
-    shares = [[vars(row) for row in page.rows] for page in pages.paginate(rows).values()]
+    measured = [pages.measure_row(row) for row in rows]
+    shares = [
+        [vars(row) for row in page.rows] for page in pages.paginate_measured(measured).values()
+    ]
     assert sum(map(len, shares)) == 1000
     for share in shares:
         text = pack_as_string({"pages": len(shares), "rows": share})["packed"]

@@ -9,7 +9,6 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.next_read import with_time_of_next_vault_read
 from bridge.report.vault_status.verdict import (
@@ -19,6 +18,7 @@ from bridge.report.vault_status.verdict import (
     wait_verdicts,
 )
 from tests.support.builders import PATH, created, plan_of
+from tests.support.status_documents import build_status_documents
 from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, RETIRED, swarm
 
 WRITTEN = parse_seconds(created(3))

@@ -15,7 +15,6 @@ from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -38,6 +37,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 
 REQUESTS = RequestSettings()
 ELSEWHERE = KvPath("", "secret", "apps/other")

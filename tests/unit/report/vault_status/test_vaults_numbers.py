@@ -11,7 +11,6 @@ from rich.console import Console
 
 from bridge.cli.wait.follow import closing_lines, last_revocable_value_texts
 from bridge.model.stored.requests import RotationRequest
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.inventory import RUNNING, InstanceListing
 from bridge.report.vault_status.inventory_output import csv_of, print_listings
@@ -31,6 +30,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 from tests.unit.decide.aliases.stack import Stack
 from tests.unit.report.row_scenes import instance_of, paused
 from tests.unit.report.wait_scenes import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of

@@ -22,7 +22,6 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, q
 from bridge.model.stored.requests import Pause
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD, ROLL, SAME_BYTES, UNUSED
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
@@ -52,6 +51,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.status_documents import build_status_documents
 from tests.unit.report.wait_scenes import (
     BAKED,
     BEAT,

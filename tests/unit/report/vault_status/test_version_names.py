@@ -18,10 +18,10 @@ from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.versions.labels import REPLACES, SAME_BYTES
 from bridge.model.versions.version_name import display_name_of_version
 from bridge.operate.requests import Operator
-from bridge.released.vault_status import build_status_documents
 from bridge.report.vault_status.documents import SecretStatus, parse_status_document
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict
 from tests.support.builders import PATH, document, secret_of, service_of, world_of
+from tests.support.status_documents import build_status_documents
 from tests.unit.decide.aliases.stack import Stack
 from tests.unit.evidence.audit_scenes import page_at, record
 from tests.unit.report.wait_scenes import BAKED, RETIRED, status_of, verdict_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.servers.vault.http import without_quoted_statement
+from bridge.servers.vault.answers import without_quoted_statement
 from bridge.servers.vault.leases import database_error_in_answer
 
 _VAULT = "Vault at http://v:8200 is not ready (500 1 error occurred: * {})"

@@ -16,7 +16,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
-from bridge.released.issuers import parse_issuer_pem
 from bridge.sources.pki import chain, keystore, requests
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
@@ -28,9 +27,9 @@ def test_the_expiry_of_an_issuer_is_read_in_both_notations(year: int) -> None:
     builder = x509.CertificateBuilder(name, name, key.public_key(), 7)
     builder = builder.not_valid_before(expiry.replace(year=1990)).not_valid_after(expiry)
     certificate = builder.sign(key, hashes.SHA256())
-    issuer = parse_issuer_pem(certificate.public_bytes(serialization.Encoding.PEM).decode())
-    assert issuer.expires == expiry.timestamp()
-    assert issuer.issuer == certificate.fingerprint(hashes.SHA256()).hex()
+    issuer = chain.parse_certificate(certificate.public_bytes(serialization.Encoding.PEM).decode())
+    assert chain.not_after(issuer) == expiry.timestamp()
+    assert chain.fingerprint(issuer) == certificate.fingerprint(hashes.SHA256()).hex()
 
 
 def test_a_revocation_that_vault_declines_with_a_success_is_a_failure() -> None:

@@ -24,7 +24,6 @@ from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.spec import spec_with_swaps
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
-from bridge.released.verdicts import retry_after_cure
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -701,14 +700,14 @@ def test_a_failure_is_marked_before_the_service_gets_the_next_version() -> None:
 
 
 @pytest.mark.parametrize(
-    ("by", "was_down", "retried"),
+    ("by", "was_down"),
     [
-        (QuarantineCause.SERVICE, True, True),
-        (QuarantineCause.SERVICE, False, False),
-        (QuarantineCause.FAILURE, True, False),
+        (QuarantineCause.SERVICE, True),
+        (QuarantineCause.SERVICE, False),
+        (QuarantineCause.FAILURE, True),
     ],
 )
-def test_only_the_released_function_retries_an_earlier_releases_verdict(by, was_down, retried):
+def test_a_stored_verdict_without_tries_is_not_retried(by, was_down):
     path = KvPath("", "kv", "key")
     secrets = [
         generation_secret(1),
@@ -724,12 +723,6 @@ def test_only_the_released_function_retries_an_earlier_releases_verdict(by, was_
     )
     assert Reason.CONVERGED in {note.reason for note in actions_of(decided.plan, Annotate)}
     assert marks(decided.plan) == {}
-
-    (rollout,) = decided.services.users["db"]
-    retry_after_cure(rollout, *rollout.status.changes)
-    plan = replace(decided.plan, chains=rollout.decision.chains)
-    causes = {key: mark.by for key, mark in marks(plan).items()}
-    assert causes == ({("key_v2", ".id-api"): QuarantineCause.SUSPECT} if retried else {})
 
 
 def test_a_version_gets_no_verdict_while_another_lease_of_its_service_is_in_doubt() -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -17,7 +16,6 @@ from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.spec import scaled_to_zero
 from bridge.model.text.times import timestamp
-from bridge.released.services import last_bake_finished_at
 from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
@@ -228,14 +226,6 @@ def test_a_job_gets_a_candidate_after_the_servers(replicas):
     desired = desired_of("migrate", "api", rollout=replace(SCALES, max_in_flight=2))
     rolled = {roll.service_name for roll in actions_of(plan_of(desired, world), RollService)}
     assert rolled == ({"api"} if replicas else {"api", "migrate"})
-
-
-@pytest.mark.parametrize(("untried", "expected"), [(False, NOW - 499), (True, None)])
-def test_closed_at_is_the_end_of_the_second_of_a_bake(untried, expected):
-    done = timestamp(NOW - 500)
-    record = RollRecord(before=(), index=1, at=done, done=done, untried=untried)
-    version = scene(labels={RECORD: record.write()})[1].swarm.version_by_id["id-db_v1"]
-    assert last_bake_finished_at(SimpleNamespace(service=MIGRATE, versions=[version])) == expected
 
 
 @pytest.mark.parametrize(("concurrent", "is_at_zero"), [(0, True), (1, False)])
