@@ -12,6 +12,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.compatibility.story import (
     document_keys,
     json_keys,
@@ -111,14 +113,18 @@ def _status_in_vault(lab, database, release):
         ]
 
     bridge = release.start()
-    ask_all()  # lets the rollouts end that the story has left open
-    documents = status_documents(lab)
-    printed = {"answers": ask_all()}
     words = ("list", "--status", f"{lab.mount}/bridge-status", "--json")
-    printed["listed"] = json.loads(release.run(*words, **vault_environ(lab)))
-    documents_afterwards = status_documents(lab)
-    del documents_afterwards["bridge"]  # the heartbeat names the last trigger
-    assert documents_afterwards.items() <= documents.items(), "the answers are of other documents"
+    for _ in range(5):  # until the rollouts that the story has left open have ended
+        ask_all()
+        documents = status_documents(lab)
+        listed = json.loads(release.run(*words, **vault_environ(lab)))
+        printed = {"answers": ask_all(), "listed": listed}
+        documents_afterwards = status_documents(lab)
+        del documents_afterwards["bridge"]  # the heartbeat names the last trigger
+        if documents_afterwards.items() <= documents.items():
+            break
+    else:
+        pytest.fail("the answers are of other documents")
     assert bridge.stop() == 0
     stopped = status_documents(lab)["bridge"]
     return {"documents": documents, "stopped_heartbeat": stopped, **printed}
