@@ -283,6 +283,7 @@ def _build_desired_state(
         else (),
         trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
         verify=verify,
+        vault_address=document.vault.address,
     )
 
 

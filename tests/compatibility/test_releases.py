@@ -5,11 +5,13 @@ The files in ``releases`` were written by the releases themselves (``record.py``
 
 import json
 from collections import Counter
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
 from tests.compatibility.commits import since
 from tests.compatibility.stored import leaves, values_of, view_of
@@ -121,3 +123,12 @@ def test_the_evidence_verifies_with_all_its_records(lab, release):
 def test_the_plan_file_opens_whole(release):
     text = (RELEASES / release / "plan.json").read_text()
     assert json.loads(PlanFile.read(text).write()).items() >= json.loads(text).items()
+
+
+@pytest.mark.parametrize("release", since("522fd98"))
+def test_the_configuration_still_loads_and_its_plan_file_is_to_be_made_again(release):
+    folder = RELEASES / release
+    desired = load(str(folder / "bridge.yaml"), {}).desired
+    plan = PlanFile.read((folder / "plan.json").read_text())
+    (difference,) = plan.differences(replace(plan, configuration=desired.digest))
+    assert difference.endswith("plan again")

@@ -51,7 +51,7 @@ def test_a_plan_is_carried_out_or_refused_with_what_differs(lab: Lab) -> None:
     file.write_text(planned.stdout, "utf-16", newline="\r\n")  # as PowerShell redirects it
     lab.settings(rollout={"bake": "2s", "max_in_flight": 1})
     refused = lab.run("sync", "--plan", str(file), code=3).stderr
-    assert "the configuration is not the one that it was made with" in refused
+    assert "it was made with another configuration or another release: plan again" in refused
     assert "no plan that" in lab.run("sync", "--plan", str(lab.config), code=2).stderr
 
 

@@ -1,16 +1,14 @@
-"""The desired state: the configured secrets, their services, and the rollout rules.
-
-``Desired.digest`` hashes the ``repr`` of these classes. Renaming a class or a field invalidates
-existing plan files.
-"""
+"""The desired state: the configured secrets, their services, and the rollout rules."""
 
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, fields
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from typing import Any
 
 from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
@@ -273,14 +271,12 @@ class DesiredSecret:
     waves: Waves | None = None
     precheck: Precheck | None = None
     aliases: tuple[tuple[str, str], ...] = ()
-    # Excluded from the repr: the digests in plan files of earlier releases do not cover these.
-    stack_keys: tuple[tuple[str, str], ...] = field(default=(), repr=False)
-    adopt_names: tuple[str, ...] = field(default=(), repr=False)
-    file_stack_keys: tuple[tuple[str, str, str], ...] = field(default=(), repr=False)
-    file_adopt_names: tuple[tuple[str, str], ...] = field(default=(), repr=False)
-    mistake: str = field(default="", repr=False)
-    # Excluded from the digest too, since it affects no plan.
-    rotates: tuple[tuple[str, bool], ...] = field(default=(), repr=False)
+    stack_keys: tuple[tuple[str, str], ...] = ()
+    adopt_names: tuple[str, ...] = ()
+    file_stack_keys: tuple[tuple[str, str, str], ...] = ()
+    file_adopt_names: tuple[tuple[str, str], ...] = ()
+    mistake: str = ""
+    rotates: tuple[tuple[str, bool], ...] = ()
 
     @property
     def never_rotated_files(self) -> frozenset[str]:
@@ -453,8 +449,7 @@ class Rollout:
         guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
         starts_with_one: Whether only one service at a time gets a version, until some service has
             finished its update to it.
-        is_bake_set: Whether the configuration file sets ``bake``. The digest omits this flag, so
-            that plan files of earlier releases still match.
+        is_bake_set: Whether the configuration file sets ``bake``.
     """
 
     max_in_flight: int = 1
@@ -472,7 +467,7 @@ class Rollout:
     services: tuple[ServiceRule, ...] = ()
     guesses_workers: bool = True
     starts_with_one: bool = False
-    is_bake_set: bool = field(default=False, repr=False)
+    is_bake_set: bool = False
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds for which tasks with a health check must stay up on a new version.
@@ -537,15 +532,6 @@ class Retain:
     min_age: float = 86400.0
 
 
-_UNSET_FOR_CERTIFICATES = (
-    ", uri_sans=()",
-    ", exclude_cn_from_sans=False",
-    ", private_key_format=''",
-    ", issuer_ref=''",
-    ", password_file=''",
-)
-
-
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Desired:
     """The desired state of one bridge instance.
@@ -561,6 +547,7 @@ class Desired:
         trees: The KV folders whose paths become secrets.
         verify: The probes that verify services on a new version. The first match for a service
             applies.
+        vault_address: The Vault whose versions a plan is about.
         unreviewed: Ids of the services whose update `sync --plan` will drop. No other service
             waits for such an update.
     """
@@ -574,7 +561,8 @@ class Desired:
     discovery: tuple[Grant, ...] = ()
     trees: tuple[Tree, ...] = ()
     verify: tuple[Probe, ...] = ()
-    unreviewed: frozenset[str] = field(default=frozenset(), repr=False)
+    vault_address: str = ""
+    unreviewed: frozenset[str] = frozenset()
 
     @property
     def sources(self) -> tuple[Source, ...]:
@@ -591,20 +579,14 @@ class Desired:
 
     @property
     def digest(self) -> str:
-        """A fingerprint of the configuration. No secret value enters it."""
-        text = repr(self)
-        # Omit unset fields that earlier releases lack, so that their plan files still match.
-        for default in (
-            ", files=()",
-            ", file=''",
-            ", skips_unchanged=False",
-            ", scales_finished_jobs=False, services=()",
-            ", guesses_workers=True",
-            ", starts_with_one=False",
-            ", aliases=()",
-            ", alias=False",
-            ", every=60.0",
-            *_UNSET_FOR_CERTIFICATES,
-        ):
-            text = text.replace(default, "")
+        """A fingerprint of all that decides a plan. No secret value enters it."""
+        text = json.dumps(self, default=_values_as_json, sort_keys=True)
         return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+
+def _values_as_json(value: Any) -> list[object]:
+    """Return a set or a dataclass as a list. Without names, a rename changes no digest."""
+    if isinstance(value, frozenset):
+        return sorted(value)
+    values = [getattr(value, each.name) for each in fields(value) if each.compare]
+    return [value.key, *values] if isinstance(value, Source) else values

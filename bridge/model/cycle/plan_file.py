@@ -96,7 +96,7 @@ class PlanFile:
     def differences(self, now: PlanFile) -> list[str]:
         """Describe each difference between this plan and ``now``, a plan that was just made."""
         if (self.instance, self.configuration) != (now.instance, now.configuration):
-            return ["the configuration is not the one that it was made with"]
+            return ["it was made with another configuration or another release: plan again"]
         lines: list[str] = []
         for key, planned in self.by_name.items():
             current = now.by_name.get(key)

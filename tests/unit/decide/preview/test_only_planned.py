@@ -125,7 +125,7 @@ def test_differences_between_plans_are_named() -> None:
         "due now and not in the plan: create db_v2 (version 2 of secret/apps/db)"
     ]
     assert FILE.differences(replace(FILE, configuration="other")) == [
-        "the configuration is not the one that it was made with"
+        "it was made with another configuration or another release: plan again"
     ]
 
 
