@@ -152,8 +152,7 @@ def _source_kinds_of_secret(secret: object) -> list[AnyKind]:
 
 def _source_count_errors(data: dict[str, Any]) -> ValidationErrors:
     keys = [f"`{kind.key}`" for kind in kinds.KINDS]
-    # The message starts as in earlier releases, since scripts may match it.
-    needed = f"exactly one of {', '.join(keys[:3])} is needed, or else {' or '.join(keys[3:])}"
+    needed = f"exactly one of {', '.join(keys[:-1])} or {keys[-1]} is needed"
     for name, secret in as_mapping(data.get("secrets")).items():
         given = [kind.key for kind in _source_kinds_of_secret(secret)]
         if len(given) != 1:

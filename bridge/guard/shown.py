@@ -18,7 +18,6 @@ from bridge.model.swarm.fingerprint import (
     TEMPLATE_HASH_KEY,
     UNFORCED_TEMPLATE_HASH_KEY,
     fingerprint,
-    release_hash,
     release_hash_ignoring_force,
     template_hashes_as_printed,
     template_hashes_by_engine,
@@ -82,7 +81,6 @@ def _visible_task_spec(spec: Json) -> Json:
     """Show a task's secrets, and a fingerprint that tells one release from another."""
     return {
         **filter_fields(spec, _REFERENCES | _allowlist_of_keys("ForceUpdate")),
-        TEMPLATE_HASH_KEY: release_hash(spec),  # for bridges up to 0.6.0
         UNFORCED_TEMPLATE_HASH_KEY: release_hash_ignoring_force(spec),
     }
 
@@ -153,8 +151,6 @@ def visible_service(raw: Json) -> Json:
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
     visible["Spec"]["TaskTemplate"][SEEMS_VAULT] = seems_a_vault_server(raw["Spec"])
-    # Without this key, the bridge takes the constraints for hidden, as older guards hid them.
-    visible["Spec"]["TaskTemplate"].setdefault("Placement", {})
     return visible
 
 

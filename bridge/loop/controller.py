@@ -199,8 +199,6 @@ class Loop:
         """
         return self._reconciler.vault_snapshot(patience, again)
 
-    told = vault_snapshot  # its name in the released protocol `RunningLoop`
-
     @property
     def memory(self) -> Memory:
         """The state that the latest cycle left for the next one; safe to read in any thread."""

@@ -179,8 +179,6 @@ class Reconciler:
         """
         return self._observer.vault_snapshot(timeout, refresh)
 
-    told = vault_snapshot  # its name in the released protocol `RunningLoop`
-
     @property
     def memory(self) -> Memory:
         """The state that the latest cycle left for the next one."""

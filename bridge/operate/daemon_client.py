@@ -57,8 +57,7 @@ class RunningLoop(Protocol):
     def memory(self) -> Memory:
         """The memory as of the latest cycle."""
 
-    # Programs implement this released protocol, and an alias would not reach their method.
-    def told(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
         """Return a snapshot of Vault's state; None while Vault is not watched."""
 
 
@@ -70,7 +69,7 @@ def snapshot_for_command(
     Args:
         refresh: Labels of the sources to read again first.
     """
-    view = loop.told(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
+    view = loop.vault_snapshot(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
     if view is None:
         return None
     return {

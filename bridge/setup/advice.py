@@ -29,7 +29,7 @@ _NO_ROLLBACK = "Swarm does not roll back a rollout that fails"
 
 
 class RolloutWarning(str):
-    """A warning's text, and its kind in a few words. It is a string, as releases have offered."""
+    """A warning's text, and its kind in a few words."""
 
     __slots__ = ("gist",)
     gist: str

@@ -15,7 +15,7 @@ configuration's schema, polling, ``policy``, ``check`` and the decisions ask the
 
 Besides the abstract methods, a kind implements those of its category:
 
-1. *Versioned* (Vault keeps versions). The source: ``current``, ``is_destroyed``, and ``inferred``,
+1. *Versioned* (Vault keeps versions). The source: ``current`` and ``inferred``,
    which commands without access to Vault use. The kind: ``look``, which returns the versions of a
    path (``KvDocument``), and ``read_version``.
 2. *Leased*, with leases. The source: ``leased``, ``role_name``, ``lease_prefix``. The kind:

@@ -1,16 +1,16 @@
 """Today's ``wait`` and ``list`` understand the status that a released bridge keeps in Vault.
 
-Readers and bridges are upgraded separately. That today's bridge still writes every released field
-is checked with the JSON keys, in ``test_releases.py``.
+That today's bridge still writes every released field is checked in ``test_releases.py``.
 """
 
 import json
-from dataclasses import asdict
+from itertools import filterfalse
 from pathlib import Path
 
 import pytest
 
 from bridge.cli.wait.follow import wait_exit_code
+from bridge.errors import Exit
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -22,12 +22,14 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
     parse_status_document,
+    stored_form,
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.compatibility.commits import since
 from tests.compatibility.stored import leaves
 from tests.compatibility.story import unpacked, vault_environ
+from tests.support.leases import ROTATE_ON_PATH
 
 RECORDS = {
     file.parent.name: json.loads(file.read_text())
@@ -82,10 +84,25 @@ def test_a_document_parses_whole(release, path):
     data = RECORDS[release]["documents"][path]
     document = parse_status_document(kind_of(path), data)
     assert document is not None
-    assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
+    assert set(leaves(unpacked(data))) - set(leaves(stored_form(document))) == set()
 
 
-@pytest.mark.parametrize("case", ANSWERS, ids=question)
+def lacks_answers(case):
+    """Return whether the question is about a request, and the status links no credential to it."""
+    release, answer = case
+    return release not in since("fa833ea9") and answer["printed"]["path"].endswith(ROTATE_ON_PATH)
+
+
+@pytest.mark.parametrize("case", list(filter(lacks_answers, ANSWERS)), ids=question)
+def test_a_status_that_cannot_be_judged_is_no_success(case):
+    release, answer = case
+    documents = RECORDS[release]["documents"]
+    verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
+    assert wait_exit_code(verdicts) == Exit.UNREACHABLE
+    assert all("upgrade the bridge" in verdict.to_do for verdict in verdicts.values())
+
+
+@pytest.mark.parametrize("case", list(filterfalse(lacks_answers, ANSWERS)), ids=question)
 def test_the_verdict_is_that_of_the_release(case):
     release, answer = case
     documents = RECORDS[release]["documents"]

@@ -228,7 +228,7 @@ def _revocable_value_names(verdicts: Verdicts) -> list[str]:
     docker_names: dict[str, list[str]] = {}
     for key, verdict in verdicts.items():
         values = verdict.freed
-        if verdict.revocable_value_text and not values:  # an older bridge gives only a number
+        if verdict.revocable_value_text and not values:  # the status does not list them
             values = (FreedValue(verdict.revocable_value_text, "", None),)
         for value in values:
             if verdict.has_own_numbers or value.version is None:

@@ -12,4 +12,4 @@ def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
     # The end of a static password is only a schedule, which Vault may miss.
     if life and version.leased and version.leased.is_tracked:
         return life.ends
-    return memory.lease_ends.get(version.id)  # only a program's own ``Memory`` has these
+    return None

@@ -150,6 +150,5 @@ def _keys_changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
     yield from map(secret_key, changed_keys(former.verdicts, memory.verdicts))
     yield from map(secret_key, changed_keys(former.second_looks, memory.second_looks))
     yield from changed_keys(former.vanished, memory.vanished)
-    yield from changed_keys(former.lease_ends, memory.lease_ends)
     yield from changed_keys(former.lives, memory.lives)
     yield from map(docker_name_key, former.values ^ memory.values)

@@ -438,7 +438,6 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
         part,
         seen=_with_entries_replaced(before.seen, group.secrets, part.seen),
         watches=_with_entries_replaced(before.watches, ids, part.watches),
-        lease_ends=_with_entries_replaced(before.lease_ends, ids, part.lease_ends),
         lives=_with_entries_replaced(before.lives, ids, part.lives),
         dates=_with_entries_replaced(before.dates, pairs_of_group(before.dates), part.dates),
         met=_with_entries_replaced(before.met, pairs_of_group(before.met), part.met),

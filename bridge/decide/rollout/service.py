@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
@@ -13,7 +13,7 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.cycle.actions import Annotate, WakeUpdater
-from bridge.model.cycle.conditions import Hold, ServiceCondition
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
@@ -65,7 +65,6 @@ class ServiceRollout:
         wake: The times at which the decision may change without an event. Added by any step.
         findings: The findings about each secret, by its name. Every step may add findings, but none
             changes those of another step.
-        conditions: A view of each secret's top-ranked finding, for external programs.
     """
 
     service: Service
@@ -84,15 +83,11 @@ class ServiceRollout:
     notices: list[Hold] = field(default_factory=list)
     wake: list[float] = field(default_factory=list)
     findings: dict[str, list[StatusFinding]] = field(init=False)
-    conditions: Mapping[str, ServiceCondition] = field(default_factory=dict)
     counts_towards_limits: bool = False
     queue_position: tuple[int, ...] | None = None
 
     def __post_init__(self) -> None:
         self.findings = {name: [] for name in self.bindings}
-        for name, given in self.conditions.items():
-            self.report(name, given.state, given.reason, given.message, given.steps)
-        self.conditions = _TopRankedFindings(self.bindings, self.findings)
 
     @property
     def versions(self) -> list[SecretVersion]:
@@ -320,16 +315,6 @@ class ServiceRollout:
         message = f"{binding.expiry_reason}, so it is rolled though {despite}"
         self.notices.append(binding.make_hold(Reason.FORCED_BY_EXPIRY, message))
 
-    def forces(self, binding: Binding, despite: str) -> bool:
-        """Return whether the change overrides a hold because the credential is expiring.
-
-        If so, also add a notice, in which ``despite`` describes the hold. Kept for external
-        programs. The bridge itself calls ``is_exempt_from``, which changes nothing, and then
-        ``add_notice_if_expiry_overrides_hold``.
-        """
-        self.add_notice_if_expiry_overrides_hold(binding, despite)
-        return binding.is_expiring
-
 
 def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
     if state == State.SYNCED:
@@ -341,29 +326,3 @@ def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
     if reason == Reason.SERVICE_UNHEALTHY:
         return Rank.UNHEALTHY
     return Rank.UNPLACED if reason.family == ReasonFamily.BLOCKED else Rank.VERDICT
-
-
-@dataclass(slots=True, eq=False)
-class _TopRankedFindings(Mapping[str, ServiceCondition]):
-    bindings: Mapping[str, Binding]
-    findings: Mapping[str, list[StatusFinding]]
-
-    def __getitem__(self, secret: str) -> ServiceCondition:
-        binding = self.bindings[secret]
-        shown = top_ranked(self.findings[secret])
-        return ServiceCondition(
-            name=binding.service.name,
-            version=binding.current.identity.version if binding.current else None,
-            state=shown.state,
-            reason=shown.reason,
-            message=shown.message,
-            is_named=shown.is_named,
-            error=shown.error,
-            steps=shown.steps,
-        )
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self.findings)
-
-    def __len__(self) -> int:
-        return len(self.findings)

@@ -83,12 +83,6 @@ class TaskStarts:
         """Whether a task was started, and exited by itself."""
         return any(outcome_of(task) in EXIT_OUTCOMES for task in self.tasks)
 
-    @property
-    def have_all_finished(self) -> bool:
-        """Whether no task is live, the latest exited with 0, and Swarm will not restart it."""
-        latest = max(self.tasks, key=lambda task: (task.live, task.seen), default=None)
-        return latest is not None and latest.exited_with_0 and latest.should_stop
-
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RolloutProgress:

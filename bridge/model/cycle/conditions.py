@@ -173,7 +173,7 @@ class LeaseCondition:
             the time of Vault's own next rotation.
         serial: Serial number, if the credential is a certificate. ``lease_ends`` is then its
             expiry.
-        by_expiry: Whether the next step is due because ``hard_end`` is near; None if unknown.
+        by_expiry: Whether the next step is due because ``hard_end`` is near.
         retiring: Whether the bridge has stopped renewing it on purpose.
         may_still_work: Whether it is retired or lost, but is not known to be invalid.
         unconfirmed_users: The users that it has replaced, and who may still log in although
@@ -191,19 +191,10 @@ class LeaseCondition:
     user: str = ""
     static: bool = False
     serial: str = ""
-    by_expiry: bool | None = None
+    by_expiry: bool = False
     retiring: bool = False
     may_still_work: bool = False
     unconfirmed_users: tuple[str, ...] = ()
-
-    @property
-    def ends(self) -> float | None:
-        """When the credential expires unless its lease is renewed.
-
-        This equals ``lease_ends``. The name stays because the status page's details were released
-        with it.
-        """
-        return self.lease_ends
 
     @property
     def expires(self) -> float | None:

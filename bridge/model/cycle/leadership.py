@@ -32,10 +32,7 @@ VAULT_ERRORS_LABEL = f"{PREFIX}seen"
 """The label with the leader's Vault errors, for commands that do not query Vault."""
 
 _STEPS = "/steps"
-"""The key in the ``seen`` label that holds the next steps, by secret name.
-
-Earlier releases skip this entry as damaged.
-"""
+"""The key in the ``seen`` label that holds the next steps, by secret name."""
 
 _KEYS = ("id", "host", "process", "configuration", "at")
 

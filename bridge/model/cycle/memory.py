@@ -188,8 +188,6 @@ class Memory:
         second_looks: Pending confirmations of something missing in Vault, by secret name.
         vanished: The start of the first lookup that did not find a generation's lease, by Docker
             secret id.
-        lease_ends: Lease expiries by Docker secret id, set only by a program that builds its own
-            ``Memory``. The bridge itself uses ``lives``.
         dates: The times of dated events on this process's clock, by ``(object id, original date)``.
             See ``event_time``.
         met: The times at which objects were first observed, by ``(object id, date)``. For a service
@@ -210,7 +208,6 @@ class Memory:
     rolls: Mapping[tuple[str, str], tuple[float, ...]] = field(default_factory=dict)
     second_looks: Mapping[str, PendingConfirmation] = field(default_factory=dict)
     vanished: Mapping[str, float] = field(default_factory=dict)
-    lease_ends: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
     trials: Mapping[tuple[str, str], TimeOnAliasedVersion] = field(default_factory=dict)
@@ -262,7 +259,6 @@ class Memory:
             rolls=rolls,
             second_looks=_shifted_records(self.second_looks, by),
             vanished=_shift_times(self.vanished, by),
-            lease_ends=_shift_times(self.lease_ends, by),
             dates=_shift_times(self.dates, by),
             met=_shift_times(self.met, by),
             trials=_shifted_records(self.trials, by),

@@ -202,11 +202,7 @@ def _read_lookup_result(raw: list[Any]) -> LookupResult:
 def _read_flat_dataclass(raw: list[Any]) -> object:
     name, *values = raw
     value_type = _PLAIN_TYPES[name]
-    # Earlier releases send fewer fields for these.
-    strict = value_type not in (IssuerDocument, Life, RoleDocument)
-    arguments = dict(
-        zip((attribute.name for attribute in fields(value_type)), values, strict=strict)
-    )
+    arguments = dict(zip((attribute.name for attribute in fields(value_type)), values, strict=True))
     if "reason" in arguments:
         arguments["reason"] = Reason(arguments["reason"])
     return value_type(**arguments)

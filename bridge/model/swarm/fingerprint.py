@@ -4,8 +4,8 @@ Engines print one stored spec differently, and managers differ during a rolling 
 adds ``Privileges.NoNewPrivileges: false``; 29.0 and 29.1 add ``Resources.MemorySwappiness: null``.
 A template is therefore hashed without such unset fields, as Engine 20.10 prints it.
 
-Bridges and guards up to 0.9.0 hash a template as their engine prints it. Labels keep that hash, so
-that every release reads them alike, and a service matches the hash of any engine.
+Stored labels may have the hash of a template as some engine printed it, so a service matches the
+hash of any engine.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ _KEPT_IF_UNSET = frozenset(("Init", "CredentialSpec", "SELinuxContext", "Disable
 
 
 class TemplateHashes(NamedTuple):
-    """The hashes of a TaskTemplate without its secrets: with ``ForceUpdate``, and without it."""
+    """The hashes of a TaskTemplate without its secrets: with ``ForceUpdate``, and without it.
+
+    Other modules call the latter the *template hash*. The bridge's rollouts change neither.
+    """
 
     forced: str
     unforced: str
@@ -47,48 +50,19 @@ def fingerprint(spec: Mapping[str, Any]) -> str:
     return _digest(template)
 
 
-def template_hash_without_secrets(spec: Mapping[str, Any]) -> str:
-    """Return a hash of a Spec's TaskTemplate without its secret references.
-
-    Other modules call this the *template hash*. The bridge's own rollouts leave it unchanged.
-    """
-    template = spec.get("TaskTemplate") or {}
-    if TEMPLATE_HASH_KEY in template:
-        return template_hashes_by_engine(spec)[0].forced
-    return _digest(_without_unset_fields(_without_secrets(template)))
-
-
-def template_hash_ignoring_force(spec: Mapping[str, Any]) -> str:
-    """Return a hash of a TaskTemplate without its secrets and its ``ForceUpdate`` counter.
-
-    ``docker service update --force`` raises that counter only to restart tasks. A guard of release
-    0.6.0 or older supplies only the hash with the counter, which is then returned instead.
-    """
-    template = spec.get("TaskTemplate") or {}
-    if TEMPLATE_HASH_KEY in template:
-        return template_hashes_by_engine(spec)[0].unforced
-    return template_hash_without_secrets({"TaskTemplate": _without_key(template, "ForceUpdate")})
-
-
 def template_hashes_as_printed(spec: Mapping[str, Any]) -> TemplateHashes:
     """Return the hashes of a TaskTemplate as this engine prints it, with any unset fields."""
     template = spec.get("TaskTemplate") or {}
-    if TEMPLATE_HASH_KEY in template:
-        forced = str(template[TEMPLATE_HASH_KEY])
-        return TemplateHashes(forced, str(template.get(UNFORCED_TEMPLATE_HASH_KEY, forced)))
+    if FINGERPRINT in template:
+        return TemplateHashes(template[TEMPLATE_HASH_KEY], template[UNFORCED_TEMPLATE_HASH_KEY])
     return _hashes_of(_without_secrets(template))
 
 
 def template_hashes_by_engine(spec: Mapping[str, Any]) -> list[TemplateHashes]:
-    """Return the hashes of a TaskTemplate in each form that engines print, the oldest form first.
-
-    A guard of release 0.9.0 or older supplies only those of its own engine.
-    """
+    """Return the hashes of a TaskTemplate in each form that engines print, oldest first."""
     template = spec.get("TaskTemplate") or {}
-    if HASHES_BY_ENGINE_KEY in template:
+    if FINGERPRINT in template:
         return [TemplateHashes(*map(str, pair)) for pair in template[HASHES_BY_ENGINE_KEY]]
-    if TEMPLATE_HASH_KEY in template:
-        return [template_hashes_as_printed(spec)]
     return [_hashes_of(form) for form in _forms_by_engine(_without_secrets(template))]
 
 
@@ -136,24 +110,15 @@ def _without_key(fields: Mapping[str, Any], left_out: str) -> dict[str, Any]:
     return {key: value for key, value in fields.items() if key != left_out}
 
 
-def release_hash(task_spec: Mapping[str, Any]) -> str:
-    """Return the fingerprint of a task's spec without its secrets and its placement.
-
-    The placement is left out because Swarm may keep a task when only the placement changes.
-    """
-    return template_hash_without_secrets(_without_placement(task_spec))
-
-
 def release_hash_ignoring_force(task_spec: Mapping[str, Any]) -> str:
     """Return the fingerprint of a task's spec without secrets, placement and ``--force`` counter.
 
-    Behind a guard of release 0.6.0 or older, the fingerprint still includes the counter.
+    Swarm may keep a task when only the placement changes, and ``--force`` only restarts tasks.
     """
-    return template_hash_ignoring_force(_without_placement(task_spec))
-
-
-def _without_placement(task_spec: Mapping[str, Any]) -> dict[str, Any]:
-    return {"TaskTemplate": _without_key(task_spec, "Placement")}
+    if UNFORCED_TEMPLATE_HASH_KEY in task_spec:
+        return str(task_spec[UNFORCED_TEMPLATE_HASH_KEY])
+    release = _without_key(_without_key(task_spec, "Placement"), "ForceUpdate")
+    return _digest(_without_unset_fields(_without_secrets(release)))
 
 
 def service_settings_hash(spec: Mapping[str, Any]) -> str:

@@ -109,8 +109,6 @@ def _is_scheduler_error_refuted(error: str, service: Service, nodes: Sequence[No
 
     Only errors about availability and constraints can be checked.
     """
-    if service.constraints is None:
-        return False
     if not all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in error.split(";")):
         return False
     # For a constraint such as `node.ip==10.0.0.9`, only Swarm knows.

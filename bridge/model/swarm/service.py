@@ -165,11 +165,9 @@ class Service:
         stops_first: Whether an update stops each task before it starts the next.
         template: Fingerprint of the TaskTemplate, see ``fingerprint``.
         frame: The template hash: a fingerprint of the TaskTemplate without its secrets, see
-            ``template_hash_ignoring_force``.
+            ``TemplateHashes``.
         forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
             store it.
-        printed_template_hash: The hash of the template as this engine prints it; empty if that is
-            ``frame``.
         other_template_hashes: The further hashes that a label may have for the same template, see
             ``template_hashes_by_engine``.
         woken: The value of the label that the bridge changes to resume a hung update (``WOKEN``);
@@ -206,7 +204,7 @@ class Service:
         configured_kind: Its configured ``kind``.
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
         seems_vault: Whether it looks like a Vault or OpenBao server.
-        constraints: Its placement constraints; None if a guard may be hiding some.
+        constraints: Its placement constraints.
         previous_as_named: ``previous`` before ``with_version_ids`` mapped it to version ids; empty
             if it was not mapped.
     """
@@ -249,7 +247,7 @@ class Service:
     started_by_cronjob: bool = False
     seems_vault: bool = False
     stops_first: bool = False
-    constraints: tuple[str, ...] | None = ()
+    constraints: tuple[str, ...] = ()
     unhealthy_after: float = 0.0
     forced_template_hash: str = ""
     start_period: float = 0.0
@@ -257,14 +255,8 @@ class Service:
     parallelism: int = 1
     presumed_kind: PresumedKind | None = None
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
-    printed_template_hash: str = ""
     other_template_hashes: tuple[str, ...] = ()
     first_probe_delay: float = 0.0
-
-    @property
-    def template_hash_to_store(self) -> str:
-        """The template hash for a label, in the form that older bridges and guards compute too."""
-        return self.printed_template_hash or self.frame
 
     def matches_template_hash(self, stored: str) -> bool:
         """Return whether only secrets have changed in the TaskTemplate since ``stored`` was taken.
@@ -455,8 +447,7 @@ class Task:
         exit_code: The exit code of its container, also if it was told to stop; 0 without one.
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
         release: Fingerprint of its copy of the Spec, see ``release_hash_ignoring_force``.
-        force_counter: The ``--force`` counter in its copy of the Spec. Behind guards up to 0.6.0,
-            the counter is part of ``release`` instead.
+        force_counter: The ``--force`` counter in its copy of the Spec.
     """
 
     id: str

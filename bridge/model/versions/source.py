@@ -167,11 +167,6 @@ class Source(ABC):
         del document, now
         return ()
 
-    def is_destroyed(self, document: Document | Unreadable | None, version: Identity) -> bool:
-        """Return whether Vault reports a mirrored version as destroyed."""
-        del document, version
-        return False
-
     def deletion_of(
         self, document: Document | Unreadable, version: Identity, now: float
     ) -> Deletion | None:

@@ -67,8 +67,6 @@ class SwarmObservation:
         down: Ids of the nodes that are down.
         known: Ids of all nodes; None if not all are known.
         indexes: The version index of each service and Docker secret, by its id.
-        nodes_written: When the swarm leader last wrote each node, by its id. Kept for programs
-            that read it.
         rollout: The rules that configure the kinds of services.
     """
 
@@ -76,7 +74,6 @@ class SwarmObservation:
     down: frozenset[str]
     known: frozenset[str] | None
     indexes: Mapping[str, int]
-    nodes_written: Mapping[str, float] = field(default_factory=dict)
     rollout: Rollout = field(default_factory=Rollout, kw_only=True)
 
     @cached_property

@@ -34,7 +34,6 @@ from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.fingerprint import (
-    TEMPLATE_HASH_KEY,
     TemplateHashes,
     fingerprint,
     release_hash_ignoring_force,
@@ -155,7 +154,6 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
         "task", raw_tasks, lambda raw: _parse_task(raw, down, node_ids)
     )
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
-    nodes_written = dict(_parse_each("node", raw_nodes, _node_id_and_update_time)[0])
     tasks = _mark_tasks_lost_in_reboot(tasks, task_ids_lost_in_reboot(tasks))
     all_nodes = _parse_nodes_if_all_valid(raw_nodes)
     tasks = _mark_tasks_on_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
@@ -186,7 +184,7 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
         all_nodes=all_nodes,
         unclear=frozenset(after) - {service.id for service in services if service},
     )
-    return SwarmObservation(view, down, node_ids, after | dict(secret_indexes), nodes_written)
+    return SwarmObservation(view, down, node_ids, after | dict(secret_indexes))
 
 
 def refresh_observation(
@@ -471,10 +469,6 @@ def _node_id_and_hostname(raw: Json) -> tuple[str, str]:
     return _interned_string(raw["ID"]), _interned_string(raw["Description"]["Hostname"])
 
 
-def _node_id_and_update_time(raw: Json) -> tuple[str, float]:
-    return _interned_string(raw["ID"]), _parse_epoch_seconds(raw.get("UpdatedAt"))
-
-
 def _mark_tasks_lost_in_reboot(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
     return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
 
@@ -528,7 +522,7 @@ def _parse_service(raw: Json) -> Service | None:
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
     restart = policy.get("Condition")
     config, labels = spec.get("UpdateConfig") or {}, _parse_labels(spec.get("Labels"))
-    hashes, printed_hash, other_hashes = _template_hashes_of(spec)
+    hashes, other_hashes = _template_hashes_of(spec)
     return Service(
         id=_interned_string(raw["ID"]),
         name=_interned_string(spec["Name"]),
@@ -551,7 +545,6 @@ def _parse_service(raw: Json) -> Service | None:
         template=fingerprint(spec),
         frame=hashes.unforced,
         forced_template_hash=hashes.forced,
-        printed_template_hash=printed_hash,
         other_template_hashes=other_hashes,
         woken=labels.get(WOKEN, ""),
         written=_parse_epoch_seconds(raw.get("UpdatedAt")),
@@ -571,24 +564,22 @@ def _parse_service(raw: Json) -> Service | None:
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
         last_write_scaled=previous.get("Mode", mode) != mode,
         completions=_job_total_completions(spec, 0),
-        was_ever_forced=_may_have_been_force_updated(spec),
+        was_ever_forced=_force_update_counter(spec) > 0,
         last_write_forced=_was_last_update_forced(spec, previous),
         started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
         constraints=_parse_placement_constraints(spec["TaskTemplate"]),
     )
 
 
-def _template_hashes_of(spec: Json) -> tuple[TemplateHashes, str, tuple[str, ...]]:
-    """Return a spec's hashes, its ``printed_template_hash`` and its ``other_template_hashes``."""
+def _template_hashes_of(spec: Json) -> tuple[TemplateHashes, tuple[str, ...]]:
+    """Return a spec's hashes and its ``other_template_hashes``."""
     hashes, *later = template_hashes_by_engine(spec)
     printed = template_hashes_as_printed(spec)
     others = {each for pair in (*later, printed) for each in pair}.difference(hashes)
-    return hashes, "" if printed == hashes else printed.unforced, tuple(sorted(others))
+    return hashes, tuple(sorted(others))
 
 
-def _parse_placement_constraints(template: Json) -> tuple[str, ...] | None:
-    if TEMPLATE_HASH_KEY in template and "Placement" not in template:
-        return None  # the guards up to 0.3.0 hide it
+def _parse_placement_constraints(template: Json) -> tuple[str, ...]:
     return tuple(map(_interned_string, (template.get("Placement") or {}).get("Constraints") or ()))
 
 
@@ -601,13 +592,6 @@ def _desired_task_count(raw: Json) -> int:
 def _job_total_completions(spec: Json, default: int) -> int:
     job = (spec.get("Mode") or {}).get("ReplicatedJob") or {}
     return int(job.get("TotalCompletions", default))
-
-
-def _may_have_been_force_updated(spec: Json) -> bool:
-    template = spec["TaskTemplate"]
-    # by the guard of 0.2.0
-    is_hidden = TEMPLATE_HASH_KEY in template and "ForceUpdate" not in template
-    return is_hidden or _force_update_counter(spec) > 0
 
 
 def _was_last_update_forced(spec: Json, previous: Json) -> bool:

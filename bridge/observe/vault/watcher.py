@@ -114,7 +114,6 @@ class VaultWatcher:
 
         # The answers.
         self._answers = VaultAnswers(self._sources, _hold_back_seconds(self._pace.brisk))
-        self._has_changed = False
         self._failing: set[Source] = set()  # the first source of each unit whose last read failed
         self._stale: set[Source] = set()  # callers wait until these are read after _fresh_from
         self._fresh_from = 0.0
@@ -158,13 +157,6 @@ class VaultWatcher:
                 self._lookups = requests
                 self._rebuild_schedule(self._clock.boot())
             return self._pace.lookups
-
-    def take_path_changed_flag(self) -> bool:
-        """Return whether a path has changed since the previous call."""
-        with self._changed:
-            changed = self._has_changed
-            self._has_changed = False
-            return changed
 
     def take_lookups_requested(self) -> bool:
         """Return whether the trigger has named a role since the previous call."""
@@ -550,8 +542,6 @@ class VaultWatcher:
         if changed:
             held_back_before = self._answers.held_back_count  # counting is too slow for every poll
         is_news = self._answers.store(answers, started, now, up=up)
-        if changed and is_news:
-            self._has_changed = True
         if changed:
             self._poll_faster_after_change(changed, held_back_before, now)
         if not self._trigger_named.isdisjoint(unit):

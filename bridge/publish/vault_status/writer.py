@@ -41,6 +41,7 @@ from bridge.report.vault_status.documents import (
     TriggerEntry,
     pack_as_string,
     parse_status_document,
+    stored_form,
 )
 from bridge.report.vault_status.projection import StatusDocumentBuilder, StatusDocuments
 from bridge.report.vault_status.requests import RequestsStatus
@@ -370,8 +371,8 @@ class StatusWriter:
             return self._store.write(
                 path, pack_as_string({"pages": document.pages, "rows": rows}), cas
             )
-        data = asdict(document)
-        with suppress(JsonLimitExceeded):  # plain if possible, for people and older readers
+        data = stored_form(document)
+        with suppress(JsonLimitExceeded):  # plain if possible, for people
             return self._store.write(path, data, cas)
         return self._store.write(path, pack_as_string(data), cas)
 

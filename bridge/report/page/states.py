@@ -50,5 +50,4 @@ def state_in_plain_words(service: ServiceCondition) -> str:
         text = _PROGRESS.get(service.reason, text)
     if service.phase == Phase.DEFERRED:
         text += ", not run yet"
-    # A program may pass a released class, which has no failure.
-    return f"{text}, failing" if getattr(service, "hidden_failure", None) else text
+    return f"{text}, failing" if service.hidden_failure else text

@@ -57,10 +57,7 @@ def service_symbol(service: ServiceCondition) -> StatusSymbol:
 
     A failing service gets the icon for degraded, even if it has the version that it should have.
     """
-    # The released class `Dot` has no reason and no failure.
-    if getattr(service, "reason", None) == Reason.SERVICE_UNHEALTHY:
-        return StatusSymbol.DEGRADED
-    if getattr(service, "failure", None):
+    if service.reason == Reason.SERVICE_UNHEALTHY or service.failure:
         return StatusSymbol.DEGRADED
     return StatusSymbol(service.state.lower())
 

@@ -393,10 +393,7 @@ def why_next_lease_action_is_due(lease: LeaseCondition) -> str:
     If the reason is an approaching expiry, the text omits the time of that expiry, because the
     output already shows it on the same line.
     """
-    by_expiry = lease.by_expiry
-    if by_expiry is None:  # a program has built the condition
-        by_expiry = bool(lease.because and lease.hard_end and lease.next_at)
-    if not by_expiry:
+    if not lease.by_expiry:
         return lease.because
     return _BEFORE_EXPIRY[lease.invalidated_by]
 

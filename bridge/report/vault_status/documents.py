@@ -1,7 +1,7 @@
 """The status documents that the bridge writes to Vault, and that ``wait`` and ``list`` read.
 
-They are stored below ``<prefix>/<instance>/``. Readers and bridges are upgraded separately, so give
-each new field a default, and never change an existing field.
+They are stored below ``<prefix>/<instance>/``. A stored document must still open after an upgrade,
+so give each new field a default, and never change a key. ``Field(alias=...)`` is the stored key.
 
 A version is identified by Vault's ``created_time``, since a path that is deleted counts from 1
 again.
@@ -12,9 +12,9 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, Literal, TypeVar
+from typing import Annotated, Any, Literal, TypeVar
 
-from pydantic import TypeAdapter
+from pydantic import Field, TypeAdapter
 
 HEARTBEAT = "bridge"
 INDEX = "index"
@@ -34,8 +34,8 @@ FormerValueState = Literal["none", "in use", "unchanged", "unused"]
 class Version:
     """A version's number, and when Vault created it."""
 
-    version: int
-    created: str
+    version: Annotated[int, Field(alias="version")]
+    created: Annotated[str, Field(alias="created")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,29 +47,29 @@ class FreedValue:
         version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
     """
 
-    name: str
-    docker_secret: str
-    version: int | None
+    name: Annotated[str, Field(alias="name")]
+    docker_secret: Annotated[str, Field(alias="docker_secret")]
+    version: Annotated[int | None, Field(alias="version")]
 
 
 @dataclass(frozen=True, slots=True)
 class ServiceStatus:
     """One service of a secret, as in ``status --json``."""
 
-    name: str
-    version: int | None
-    state: str
-    reason: str
+    name: Annotated[str, Field(alias="name")]
+    version: Annotated[int | None, Field(alias="version")]
+    state: Annotated[str, Field(alias="state")]
+    reason: Annotated[str, Field(alias="reason")]
 
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
     """A certificate that is neither revoked nor expired; ``former`` says if it was replaced."""
 
-    version: int
-    serial: str
-    expires: str
-    former: bool
+    version: Annotated[int, Field(alias="version")]
+    serial: Annotated[str, Field(alias="serial")]
+    expires: Annotated[str, Field(alias="expires")]
+    former: Annotated[bool, Field(alias="former")]
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -93,74 +93,73 @@ class SecretStatus:
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
         created: When the content in use was first written; RFC 3339, like the other times.
-        overdue: Whether that content is older than ``max_age``; None from an older bridge.
+        overdue: Whether that content is older than ``max_age``.
         expires: When the credential in use stops working, even if it is renewed until then.
-        cause: The root cause, on which the advice in ``to_do`` is based; None from an older bridge.
+        cause: The root cause, on which the advice in ``to_do`` is based.
         error: Only the error behind a service's failure, without the part of ``message`` that
             ``summary`` already says; empty if there is none.
         replaced: The number of the version that had the former value; None if that is unknown or
             ambiguous.
         freed: All values that may be revoked after the latest rotation. It is empty while a former
-            value is still needed, or if the values are unknown. An older bridge leaves it empty
-            too.
+            value is still needed, or if the values are unknown.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
             None if the version number is enough to identify the Docker secret.
         running_outside_vault: The Docker secret of ``running_version`` if Vault has another value
-            under that number, or none; otherwise None, as from an older bridge.
+            under that number, or none; otherwise None.
         answers: For some credentials, the last write to ``rotate_on`` that each one fulfils. An
             entry has the credential's number and the ``created_time`` of that write. There are
             entries for the newest credential, for ``complete`` and for each of ``failed``. None
-            from an older bridge.
+            if the document lacks them.
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
         unchecked: Why ``precheck`` does not test the credential in use, see
             ``WhyCredentialIsUnchecked``.
-        next_step: The first step of ``to_do`` in a few words; None from an older bridge.
-        steps: ``to_do`` with each step as a line; empty from an older bridge.
+        next_step: The first step of ``to_do`` in a few words.
+        steps: ``to_do`` with each step as a line.
     """
 
-    source: str
-    rotate_on: str | None
-    state: str
-    reason: str
-    message: str
-    vault_version: int | None
-    running_version: int | None
-    unused: tuple[int, ...]
-    services: tuple[ServiceStatus, ...]
-    rollout: RolloutState
-    seen: Version | None
-    complete: Version | None
-    failed: tuple[Version, ...]
-    former: FormerValueState
-    summary: str = ""
-    to_do: str = ""
-    kind: str = ""
-    since: Version | None = None
-    before_since: FormerValueState = "unchanged"
-    through: int | None = None
-    fields: tuple[str, ...] = ()
-    resumes: str | None = None
-    certificates: tuple[Certificate, ...] = ()
-    created: str | None = None
-    overdue: bool | None = None
-    overdue_at: str | None = None
-    expires: str | None = None
-    cause: str | None = None
-    error: str = ""
-    replaced: int | None = None
-    answers: tuple[Version, ...] | None = None
-    lost: bool = False
-    failing: tuple[str, ...] = ()
-    unrevoked: tuple[int, ...] = ()
-    unchecked: str | None = None
-    next_step: str | None = None
-    steps: tuple[str, ...] = ()
-    freed: tuple[FreedValue, ...] = ()
-    vault_name: str | None = None
-    running_name: str | None = None
-    running_outside_vault: str | None = None
+    source: Annotated[str, Field(alias="source")]
+    rotate_on: Annotated[str | None, Field(alias="rotate_on")]
+    state: Annotated[str, Field(alias="state")]
+    reason: Annotated[str, Field(alias="reason")]
+    message: Annotated[str, Field(alias="message")]
+    vault_version: Annotated[int | None, Field(alias="vault_version")]
+    running_version: Annotated[int | None, Field(alias="running_version")]
+    unused: Annotated[tuple[int, ...], Field(alias="unused")]
+    services: Annotated[tuple[ServiceStatus, ...], Field(alias="services")]
+    rollout: Annotated[RolloutState, Field(alias="rollout")]
+    seen: Annotated[Version | None, Field(alias="seen")]
+    complete: Annotated[Version | None, Field(alias="complete")]
+    failed: Annotated[tuple[Version, ...], Field(alias="failed")]
+    former: Annotated[FormerValueState, Field(alias="former")]
+    summary: Annotated[str, Field(alias="summary")] = ""
+    to_do: Annotated[str, Field(alias="to_do")] = ""
+    kind: Annotated[str, Field(alias="kind")] = ""
+    since: Annotated[Version | None, Field(alias="since")] = None
+    before_since: Annotated[FormerValueState, Field(alias="before_since")] = "unchanged"
+    through: Annotated[int | None, Field(alias="through")] = None
+    fields: Annotated[tuple[str, ...], Field(alias="fields")] = ()
+    resumes: Annotated[str | None, Field(alias="resumes")] = None
+    certificates: Annotated[tuple[Certificate, ...], Field(alias="certificates")] = ()
+    created: Annotated[str | None, Field(alias="created")] = None
+    overdue: Annotated[bool | None, Field(alias="overdue")] = None
+    overdue_at: Annotated[str | None, Field(alias="overdue_at")] = None
+    expires: Annotated[str | None, Field(alias="expires")] = None
+    cause: Annotated[str | None, Field(alias="cause")] = None
+    error: Annotated[str, Field(alias="error")] = ""
+    replaced: Annotated[int | None, Field(alias="replaced")] = None
+    answers: Annotated[tuple[Version, ...] | None, Field(alias="answers")] = None
+    lost: Annotated[bool, Field(alias="lost")] = False
+    failing: Annotated[tuple[str, ...], Field(alias="failing")] = ()
+    unrevoked: Annotated[tuple[int, ...], Field(alias="unrevoked")] = ()
+    unchecked: Annotated[str | None, Field(alias="unchecked")] = None
+    next_step: Annotated[str | None, Field(alias="next_step")] = None
+    steps: Annotated[tuple[str, ...], Field(alias="steps")] = ()
+    freed: Annotated[tuple[FreedValue, ...], Field(alias="freed")] = ()
+    vault_name: Annotated[str | None, Field(alias="vault_name")] = None
+    running_name: Annotated[str | None, Field(alias="running_name")] = None
+    running_outside_vault: Annotated[str | None, Field(alias="running_outside_vault")] = None
 
     def unmirrored_version_name(self, number: int) -> str:
         """Return how messages name a version of the source, whatever its Docker name is."""
@@ -262,8 +261,7 @@ class HeartbeatDocument:
         deadline: In an outage of the swarm, when the first credential in use expires; RFC 3339.
         pages: The number of documents that hold the rows for ``list``. It is 0 while any of them is
             outdated, and None from a bridge that writes no such documents.
-        poll_period: Seconds between the bridge's regular reads of a KV path; None from an older
-            bridge.
+        poll_period: Seconds between the bridge's regular reads of a KV path.
         outdated_names: The keys of the outdated documents if ``outdated`` contains ``ALL``; None
             then means every document. The keys are joined with spaces into one string, since
             Vault's audit log stores a hash for each string.
@@ -299,6 +297,13 @@ def pack_as_string(data: object) -> dict[str, str]:
     Vault's audit log stores a hash for each.
     """
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
+
+
+def stored_form(document: object) -> dict[str, Any]:
+    """Return a document's fields under the keys that Vault stores."""
+    kind: type = type(document)
+    data: dict[str, Any] = _pydantic_adapter(kind).dump_python(document, by_alias=True)
+    return data
 
 
 def parse_status_document(kind: type[_T], data: object) -> _T | None:

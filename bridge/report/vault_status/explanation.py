@@ -13,10 +13,6 @@ from bridge.model.text.engine_phrases import translate_engine_phrases
 ASK_OPERATORS = "ask the swarm's operators to"
 KEEP_FORMER_VALUE = "Do not revoke the former value"
 
-_OLDER_FAILURE = re.compile(
-    r"(?P<outcome>v\d+ failed on \S+): (?P<cause>.+)\. (?:It|The service) is back on \S+\.",
-    re.DOTALL,
-)
 _HELD_BACK = re.compile(
     r"[^:]+: \S+ is held back, since it (?P<outcome>failed on \S+): (?P<cause>.+)", re.DOTALL
 )
@@ -35,15 +31,3 @@ def summary_with_message(summary: str, message: str, state: str) -> str:
     elif (held := _HELD_BACK.fullmatch(message)) and held["outcome"] in summary:
         message = held["cause"]  # the service that is held back is healthy
     return f"{summary}. Cause: {message}"
-
-
-def summary_with_parsed_cause(summary: str, message: str, state: str) -> str:
-    """Return a summary followed by its cause, for a document that an older bridge has written.
-
-    Such a document has no field ``error``, so the cause of a failure is parsed from ``message``.
-    """
-    failed = _OLDER_FAILURE.fullmatch(translate_engine_phrases(message))
-    repeats_summary = failed and summary.startswith(failed["outcome"])
-    return summary_with_message(
-        summary, failed["cause"] if failed and repeats_summary else message, state
-    )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import fields
 from typing import Any
@@ -16,7 +15,6 @@ from bridge.errors import Exit
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_seconds_or_none, rounded_duration_text, timestamp
-from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.report.terminal.rows import (
     FAILED,
     HELD,
@@ -43,7 +41,6 @@ COLUMNS = ("instance", *_FIELDS)
 """The columns of CSV, and the keys of a secret in JSON."""
 
 _TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "REPLACE BY", "NEXT STEP")
-_END_OF_CLAUSE = re.compile(r"[:;,.] | [`(]")
 
 
 def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
@@ -155,8 +152,6 @@ def _running_and_vault_version_text(row: SecretRow) -> str:
     ]
     if row.running_outside_vault:
         names[:1] = [row.running_outside_vault]
-    elif row.running_version == HAND_MADE_VERSION and row.running_name:
-        names[0] = row.running_name  # from an older bridge
     return " -> ".join(dict.fromkeys(names))
 
 
@@ -179,11 +174,8 @@ def _expiry_text(row: SecretRow, now: float) -> str:
 def _next_step_cell(row: SecretRow, now: float) -> str:
     if row.next_step:
         return row.next_step
-    if row.state in (ABSENT, UNCONFIRMED):
+    if row.state in (ABSENT, UNCONFIRMED) or _needs_action(row):
         return "see below" if row.to_do else ""
-    if _needs_action(row):  # an older bridge has written only the whole text
-        lead = _END_OF_CLAUSE.split(row.to_do)[0]
-        return re.sub("^for ", "ask ", lead)
     if row.state == State.ROLLING:
         return "wait"
     overdue_at = parse_seconds_or_none(row.overdue_at or "")
@@ -222,5 +214,5 @@ def _problem_lines(listing: InstanceListing) -> Iterator[str]:
 def _row_explanation(row: SecretRow) -> str:
     text = summary_with_message(row.summary, row.message, row.state)
     if row.overdue is None and row.reason:
-        return f"{text}. This older bridge does not say whether it is overdue"
+        return f"{text}. Its status does not say whether it is overdue"
     return text

@@ -38,7 +38,7 @@ class Obstacle:
     """Something that a rotation waits for, such as a missing service or a node that is down.
 
     Attributes:
-        step: ``steps`` as one text, for programs; None if there are no steps.
+        step: ``steps`` as one text; None if there are no steps.
         holds: Whether the obstacle lasts until the swarm's operators act.
         steps: What to do to remove the obstacle.
     """

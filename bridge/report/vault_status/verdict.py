@@ -35,7 +35,6 @@ from bridge.report.vault_status.documents import (
 from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
     summary_with_message,
-    summary_with_parsed_cause,
 )
 from bridge.sources.kv.source import KvPrefix
 
@@ -396,6 +395,9 @@ def _verdict_if_path_not_configured(goal: WaitGoal, status: SecretStatus) -> Wai
 def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> WaitVerdict:
     if unfollowed := _verdict_if_path_not_configured(goal, status):
         return unfollowed
+    if goal.path == status.rotate_on and status.answers is None:
+        message = "its status does not say which request a credential answers"
+        return WaitVerdict(WaitResult.UNCONFIRMED, message, f"{ASK_OPERATORS} upgrade the bridge")
     if goal.current and status.seen != goal.current:
         if goal.path == status.rotate_on:
             return _unread_version_verdict("the request", status)
@@ -502,10 +504,7 @@ def _is_repeat_part_of_latest_rotation(repeat: Version, status: SecretStatus) ->
     """
     if not status.services:
         return False  # nothing ever confirms its rotation, so any later write would count
-    if status.through is None:
-        # An older bridge says "unchanged" if an earlier version with this content is good.
-        return status.former != "unchanged"
-    return repeat.version <= status.through
+    return status.through is not None and repeat.version <= status.through
 
 
 def _is_awaited_version(goal: WaitGoal, status: SecretStatus, version: Version | None) -> bool:
@@ -519,9 +518,7 @@ def _is_awaited_version(goal: WaitGoal, status: SecretStatus, version: Version |
 
 
 def _fulfils_rotation_request(credential: Version, request: Version, status: SecretStatus) -> bool:
-    if status.answers is None:  # an older bridge leaves only the time of issue to go by
-        return parse_seconds(credential.created) > parse_seconds(request.created)
-    answered = (answer for answer in status.answers if answer.version == credential.version)
+    answered = (answer for answer in status.answers or () if answer.version == credential.version)
     return any(
         parse_seconds(answer.created) >= parse_seconds(request.created) for answer in answered
     )
@@ -646,9 +643,8 @@ def _is_requested_credential_issued(goal: WaitGoal, status: SecretStatus) -> boo
 
 def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdict:
     of_another_version = status.reason == Reason.ROLL_FAILED and result != WaitResult.FAILED
-    message = mask_stored_text(status.error or status.message)  # older bridges did not mask
-    explain = summary_with_parsed_cause if status.cause is None else summary_with_message
-    text = explain(status.summary, "" if of_another_version else message, status.state)
+    message = mask_stored_text(status.error or status.message)  # a stored text may be unmasked
+    text = summary_with_message(status.summary, "" if of_another_version else message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
     return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)

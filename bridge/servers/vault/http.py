@@ -23,7 +23,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from http import HTTPStatus
-from typing import Any, cast
+from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 import requests
@@ -245,10 +245,6 @@ class Http:
     def get(self, place: str, token: str, *, write: bool = False) -> Any:
         """Send a GET request."""
         return self.request("get", place, token=token, write=write)
-
-    def get_bytes(self, place: str, token: str) -> bytes:
-        """Send a GET request, and return the unparsed answer, which may be long."""
-        return cast("bytes", self.request("get", place, token=token, parse=False))
 
     def post(self, place: str, token: str, body: Json, *, write: bool = False) -> Any:
         """Send a POST request."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial, partialmethod
+from functools import partial
 from typing import Any, TypeVar
 
 from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_attempt
@@ -107,10 +107,6 @@ class Session:
             answer = send(token=token)
         self.login.record_request_granted(token, request)
         return answer
-
-    # Methods of earlier releases.
-    read_once = partialmethod(_send, "get")
-    ask = partialmethod(_send, "post", patient=True)
 
     def token(self) -> str:
         """Return the token of the login; log in if there is none."""

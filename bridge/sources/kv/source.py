@@ -81,11 +81,6 @@ class KvPath(Source):
             and (version.deletion_time is None or version.deletion_time > now)
         )
 
-    def is_destroyed(self, document: Document | Unreadable | None, version: Identity) -> bool:
-        """Return whether Vault reports exactly this version (I12) as destroyed."""
-        metadata = _version_metadata(document, version)
-        return metadata is not None and metadata.destroyed
-
     def deletion_of(
         self, document: Document | Unreadable, version: Identity, now: float
     ) -> Deletion | None:

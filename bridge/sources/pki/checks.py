@@ -16,35 +16,13 @@ from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.payload import render_files
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, rounded_up_duration
 from bridge.sources.pki import keystore, names, requests
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PkiRole
 
 if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
-
-
-def check_for_outdated_policy(
-    vault: Vault, source: PkiRole, issuer_rule: Rule, where: str
-) -> Iterator[Finding]:
-    """Report a policy written by an earlier release, which allows fewer request parameters.
-
-    Such a policy is recognised by its missing rule for issuers.
-    """
-    try:
-        granted = vault.capabilities([issuer_rule.path])[issuer_rule.path]
-    except VaultRefused:
-        granted = []
-    if issuer_rule.is_granted_by(granted):
-        return
-    if requests.policy_allows_request_parameters(vault, source):
-        message = "the bridge's policy does not let it see whether the issuer is revoked"
-        yield Finding(Level.WARNING, where, f"{message}: {requests.REWRITE_POLICY_HINT}")
-    else:
-        message = f"{requests.policy_refusal_message(source)}: {requests.REWRITE_POLICY_HINT}"
-        yield Finding(Level.ERROR, where, message, Exit.HELD)
+    pass
 
 
 def check_role_supports_request(

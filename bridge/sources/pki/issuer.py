@@ -14,7 +14,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bridge.errors import NotVault, VaultRefused
-from bridge.model.reasons import Reason
 from bridge.model.versions.documents import IssuerDocument
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
@@ -42,7 +41,7 @@ def read_issuer_with_chain(
     vault: Vault, source: PkiRole, reference: str, *, patient: bool
 ) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
-    entry = _read_issuer_from_vault(vault, source, reference, retry=patient)
+    entry = vault.read(source, f"{source.mount}/issuer/{reference}", patient=patient)
     path = _parse_and_cache_issuer_chain(entry, source, reference)
     signer, first_to_expire = path[0], min(path, key=chain.not_after)
     revoked = (
@@ -93,7 +92,9 @@ def _cache_all_issuers_of_mount(vault: Vault, source: PkiRole) -> None:
     for reference in references:
         with suppress(VaultRefused):
             _parse_and_cache_issuer_chain(
-                _read_issuer_from_vault(vault, source, reference, retry=True), source, reference
+                vault.read(source, f"{source.mount}/issuer/{reference}", patient=True),
+                source,
+                reference,
             )
 
 
@@ -108,19 +109,6 @@ def _parse_and_cache_issuer_chain(
     key = source.namespace, source.mount, chain.fingerprint(signer)
     _CACHED_ISSUERS[key] = _CachedIssuer(entry.get("issuer_id") or reference, path)
     return path
-
-
-def _read_issuer_from_vault(
-    vault: Vault, source: PkiRole, reference: str, *, retry: bool
-) -> Mapping[str, Any]:
-    api_path = f"{source.mount}/issuer/{reference}"
-    try:
-        return vault.read(source, api_path, patient=retry)
-    except VaultRefused as error:
-        if error.reason != Reason.PERMISSION_DENIED:
-            raise
-    # The policies of earlier releases lack the rule. This path needs none, and has only the chain.
-    return vault.read(source, f"{api_path}/json", patient=retry)
 
 
 def _revoked_issuer(

@@ -28,7 +28,6 @@ from bridge.sources.pki import requests
 from bridge.sources.pki.checks import (
     certificate_lifetime,
     check_certificate_lifetime,
-    check_for_outdated_policy,
     check_keystore_passwords,
     check_new_certificate_would_be_valid,
     check_private_key_has_certificate,
@@ -179,7 +178,8 @@ class Pki(Kind[PkiRole, PkiSection]):
         revoke = Rule(f"{mount}/revoke", ("update",), "revoke a certificate", ("serial_number",))
         return (
             Rule(f"{mount}/roles/{source.role}", ("read",), "see which issuer signs"),
-            _policy_rule_to_read_issuers(source),
+            # All issuers, since a certificate in use may be that of a former one.
+            Rule(f"{mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True),
             Rule(f"{mount}/{source.place}", ("update",), "issue a certificate", PARAMETERS),
             *((revoke,) if source.revoke else ()),
             policy_rule_to_read_mount_ttls(source),
@@ -191,17 +191,13 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Report whatever would keep a certificate from being issued, accepted or renewed."""
         if not isinstance(seen, IssuerDocument):
             return
-        where, issuer_rule = config_keys_of(source, desired), _policy_rule_to_read_issuers(source)
-        # earlier releases' policies lack them
-        optional = (issuer_rule, policy_rule_to_read_mount_ttls(source))
-        needed = tuple(rule for rule in self.rules(source) if rule not in optional)
-        lacking = list(check_capabilities(vault, where, needed))
-        yield from lacking
+        where = config_keys_of(source, desired)
+        optional = policy_rule_to_read_mount_ttls(source)  # a role may set both TTLs itself
+        needed = tuple(rule for rule in self.rules(source) if rule != optional)
+        yield from check_capabilities(vault, where, needed)
         yield from check_private_key_has_certificate(source, desired)
         yield from check_keystore_passwords(source, desired)
         try:
-            if not lacking:
-                yield from check_for_outdated_policy(vault, source, issuer_rule, where)
             role = requests.read_pki_role(vault, source)
             limits = requests.effective_certificate_ttls(vault, source, role)
             is_known = requests.is_certificate_lifetime_known(vault, source, role)
@@ -214,10 +210,3 @@ class Pki(Kind[PkiRole, PkiSection]):
             role, certificate_lifetime(source, limits), vault_ahead, where, now
         )
         yield from check_certificate_lifetime(source, limits, seen, desired, now, is_known=is_known)
-
-
-def _policy_rule_to_read_issuers(source: PkiRole) -> Rule:
-    """Return the rule to read the mount's issuers: a certificate in use may be a former one's."""
-    return Rule(
-        f"{source.mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True
-    )

@@ -106,9 +106,10 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
         if error.reason != Reason.PERMISSION_DENIED:
             raise
         # Vault does not say whether the path or a parameter was denied.
-        raise VaultRefused(
-            error.reason, policy_refusal_message(source), hint=REWRITE_POLICY_HINT
-        ) from None
+        path = f"{source.mount}/{source.place}"
+        parameters = ", ".join(f"`{name}`" for name in source.request[1])
+        message = f"the bridge's policy does not allow {path} with {parameters}"
+        raise VaultRefused(error.reason, message, hint=REWRITE_POLICY_HINT) from None
     serial = str(data["serial_number"])
     data["ca_chain"] = CaChain("\n".join(data.get("ca_chain") or [data["issuing_ca"]]))
 
@@ -119,32 +120,6 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
 
     labels = certificate_labels(source.role, serial, float(data["expiration"]), issuer)
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
-
-
-def policy_refusal_message(source: PkiRole) -> str:
-    """Return the message for a request that the policy refuses."""
-    parameters = ", ".join(f"`{name}`" for name in source.request[1])
-    return f"the bridge's policy does not allow {source.mount}/{source.place} with {parameters}"
-
-
-def policy_allows_request_parameters(vault: Vault, source: PkiRole) -> bool:
-    """Return whether the policy allows the request's parameters, without issuing anything.
-
-    No API shows the allowed parameters to the bridge. But Vault applies the policy before the
-    engine reads the values, and the engine refuses a map for any of them. So a request with a map
-    as one value tests the policy. Each parameter is tried in turn, since a policy may pin some
-    values.
-    """
-    parameters = source.request[1]
-    for name in parameters:
-        invalid = {**parameters, name: {"vault-bridge": "check"}}
-        try:
-            vault.write(source, f"{source.mount}/{source.place}", invalid)
-        except VaultRefused as error:
-            if error.reason == Reason.PERMISSION_DENIED:
-                continue
-        return True
-    return False
 
 
 def is_revoked(vault: Vault, source: PkiRole, serial: str) -> bool:

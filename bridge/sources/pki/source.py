@@ -113,7 +113,7 @@ class PkiRole(Source):
 
     @property
     def request(self) -> tuple[str, Mapping[str, Any]]:
-        """The method and only the configured parameters, since older policies allow no others."""
+        """The method, and the parameters that are configured."""
         data = {
             "common_name": self.common_name,
             "alt_names": ",".join(self.alt_names),

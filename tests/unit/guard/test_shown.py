@@ -8,9 +8,8 @@ from dataclasses import replace
 from bridge.guard import shown
 from bridge.model.swarm.fingerprint import (
     fingerprint,
-    release_hash,
     release_hash_ignoring_force,
-    template_hash_without_secrets,
+    template_hashes_by_engine,
 )
 from bridge.model.versions.labels import INSTANCE, LEASE
 from tests.support.builders import generation_secret, leased_world
@@ -31,9 +30,9 @@ def test_fingerprints_are_those_of_the_hidden_spec() -> None:
     spec = {"Name": "api", "TaskTemplate": {"ContainerSpec": {"Env": ["PASSWORD=hidden"]}}}
     visible = shown.visible_service({"Spec": spec})["Spec"]
     assert "hidden" not in json.dumps(visible)
-    assert (fingerprint(visible), template_hash_without_secrets(visible)) == (
+    assert (fingerprint(visible), template_hashes_by_engine(visible)) == (
         fingerprint(spec),
-        template_hash_without_secrets(spec),
+        template_hashes_by_engine(spec),
     )
 
 
@@ -42,9 +41,9 @@ def test_a_task_shows_the_fingerprint_of_its_hidden_release() -> None:
     visible = shown.filter_fields({"Spec": spec}, shown.TASK)["Spec"]
     assert "hidden" not in json.dumps(visible)
     assert (
-        release_hash(visible)
-        == release_hash(spec)
-        != release_hash({"ContainerSpec": {"Image": "i"}})
+        release_hash_ignoring_force(visible)
+        == release_hash_ignoring_force(spec)
+        != release_hash_ignoring_force({"ContainerSpec": {"Image": "i"}})
     )
 
 
@@ -55,7 +54,6 @@ def test_a_task_shows_a_restart_apart_from_its_release() -> None:
         release_hash_ignoring_force(spec),
         1,
     )
-    assert release_hash(visible) != release_hash(spec)  # an older bridge reads only that
 
 
 def test_task_errors_do_not_quote_what_a_template_has_read() -> None:

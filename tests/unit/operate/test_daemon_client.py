@@ -74,7 +74,7 @@ def _running(
     get_snapshot: Callable[[float, Sequence[Source]], VaultView | None], memory: Memory = Memory()
 ) -> Iterator[None]:
     configuration = _configuration()
-    loop = cast("Loop", SimpleNamespace(told=get_snapshot, memory=memory))
+    loop = cast("Loop", SimpleNamespace(vault_snapshot=get_snapshot, memory=memory))
     vault = configuration.settings.vault
     instance = configuration.desired.instance
     with serving_queries(

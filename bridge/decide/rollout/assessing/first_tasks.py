@@ -71,7 +71,7 @@ def quarantine_on_first_task_failure(
                 by,
                 at,
                 failure,
-                tries=RetriesWithoutVerdict(frame=service.template_hash_to_store, at=at),
+                tries=RetriesWithoutVerdict(frame=service.frame, at=at),
             )
             why = f"set aside for {service.name}: {failure}"
             put = {quarantine_label_name(service.id): mark.write()}

@@ -64,8 +64,7 @@ class Binding:
         swap: The change to make to the spec's secret references; None if no change is needed or
             possible.
         hold: The reason why a needed change is impossible, if any.
-        back: The reason for a rollback; empty if none is due. The field keeps its released name;
-            read ``is_rollback`` or ``rollback_reason`` instead.
+        back: The reason for a rollback; empty if none is due.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
         ends: A warning that a plain file will replace a templated Docker secret; else empty.
         on_alias: Whether the spec names a configured alias of the secret.
@@ -130,14 +129,6 @@ class Binding:
         return self.target.urgent.get(self.current.id) if self.current else None
 
     @property
-    def urgent(self) -> str:
-        """The reason why the service must leave its credential now; empty if it need not.
-
-        Kept for programs that call it. New code uses ``expiry_reason``.
-        """
-        return self.expiry_reason or ""
-
-    @property
     def has_invalid_credential(self) -> bool:
         """Whether the credential in the service's spec is retired, revoked or expired."""
         return self.current is not None and self.current.id in self.target.ended
@@ -178,14 +169,6 @@ class Binding:
     def has_leaked_credential(self) -> bool:
         """Whether the credential in the spec counts as leaked: an operator wants it revoked now."""
         return bool(self.current and self.current.leased and self.current.leased.at_once)
-
-    @property
-    def cannot_wait(self) -> bool:
-        """Whether the service fails, or soon will, without this change.
-
-        Kept for external programs. The bridge itself uses ``exemptions.is_exempt_from``.
-        """
-        return self.is_rollback or self.is_expiring or self.has_lost_file
 
     @property
     def candidate(self) -> SecretVersion | None:

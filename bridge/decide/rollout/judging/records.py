@@ -109,7 +109,7 @@ def _retry_counts_including_this_update(
     if tries is None or not is_retry_without_verdict(binding):
         return tries
     return RetriesWithoutVerdict(
-        frame=service.template_hash_to_store,
+        frame=service.frame,
         at=timestamp(rollout.context.now),
         count=highest_retry_count(rollout) + 1,
         on_healthy=tries.on_healthy + (not binding.may_end_outage),
@@ -171,7 +171,7 @@ def _new_rollout_record(
         before=(),
         index=service.index,
         at=timestamp(rollout.context.now),
-        frame=service.template_hash_to_store,
+        frame=service.frame,
         unhealthy=_is_already_failing_before_update(rollout, binding, version),
         started=service.update_started,
         baked=version.has_baked(service.id),
@@ -295,7 +295,7 @@ def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> Secr
     record = replace(
         record,
         index=service.index,
-        frame=service.template_hash_to_store,
+        frame=service.frame,
         started=service.update_started,
     )
     why = f"{service.name} has tasks again, which are the first ones on it"
@@ -398,7 +398,7 @@ def quarantine(
         version, rollout
     ):
         tries = version.retry_record_for(service.id) or RetriesWithoutVerdict(
-            frame=service.template_hash_to_store, at=at
+            frame=service.frame, at=at
         )
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)

@@ -126,7 +126,7 @@ def test_only_due_renewals_follow(view, steps):
         (seen(DUE), Memory(), 3600 - 250),
         (seen(life(400, 200)), Memory(), 200),
         (seen(DUE, TOKEN_DUE), Memory(), 10),
-        (seen(AWAY, AWAY), Memory(lease_ends={"id-db_v1": NOW + 80}), 80),
+        (seen(AWAY, AWAY), Memory(lives={"id-db_v1": life(400, 80)}), 80),
         (seen(Gone()), Memory(vanished={"id-db_v1": NOW - 5}), -5),
     ],
     ids=["renewed", "renewals fail", "custody overdue", "vault away", "revoked"],

@@ -35,7 +35,6 @@ FULL = Memory(
     rolls={("s", "a"): (NOW - 4, NOW - 3)},
     second_looks={"db": PendingConfirmation(Reason.PATH_MISSING, NOW - 6)},
     vanished={"i": NOW - 7},
-    lease_ends={"i": NOW - 8},
     dates={("i", NOW - 50): NOW - 40},
     met={("s", 12.0): NOW - 30},
     start_delays={("s", "t"): 120.0},

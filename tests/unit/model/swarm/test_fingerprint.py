@@ -8,7 +8,7 @@ from itertools import product
 import pytest
 
 from bridge.guard.shown import TASK, filter_fields, visible_service
-from bridge.model.swarm.fingerprint import HASHES_BY_ENGINE_KEY, release_hash_ignoring_force
+from bridge.model.swarm.fingerprint import release_hash_ignoring_force
 from bridge.observe.swarm.read import _parse_service
 
 ENGINES = (20, 25, 29)
@@ -38,12 +38,6 @@ def stored_by_earlier_release(raw, *, with_force=False):
     return hashlib.sha256(json.dumps(template, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def behind_older_guard(raw):
-    visible = visible_service(raw)
-    del visible["Spec"]["TaskTemplate"][HASHES_BY_ENGINE_KEY]
-    return visible
-
-
 def hashes_of(raw):
     service = _parse_service(raw)
     return service.template, service.frame, service.forced_template_hash
@@ -66,23 +60,12 @@ def test_a_stored_hash_matches_on_any_other_engine(before, after, shown):
     service = _parse_service(shown(printed_by(after)))
     released = _parse_service(shown(printed_by(after, {"Image": "api:2"})))
     for stored in (
-        _parse_service(printed_by(before)).template_hash_to_store,
+        _parse_service(printed_by(before)).frame,
         stored_by_earlier_release(printed_by(before)),
         stored_by_earlier_release(printed_by(before), with_force=True),
     ):
         assert service.matches_template_hash(stored)
         assert not released.matches_template_hash(stored)
-
-
-@pytest.mark.parametrize("engine", ENGINES)
-def test_older_guards_and_bridges_compute_the_hash_that_is_stored(engine):
-    raw = printed_by(engine)
-    services = [
-        _parse_service(each) for each in (raw, visible_service(raw), behind_older_guard(raw))
-    ]
-    stored = stored_by_earlier_release(raw)
-    assert {service.template_hash_to_store for service in services} == {stored}
-    assert all(service.matches_template_hash(stored) for service in services)
 
 
 def test_unset_fields_of_a_later_engine_are_no_change():
@@ -107,6 +90,6 @@ def test_unset_fields_of_a_later_engine_are_no_change():
 )
 def test_a_value_that_differs_from_the_default_is_a_change(one, other):
     first, second = (_parse_service(printed_by(29, **fields)) for fields in (one, other))
-    assert not first.matches_template_hash(second.template_hash_to_store)
-    assert not second.matches_template_hash(first.template_hash_to_store)
+    assert not first.matches_template_hash(second.frame)
+    assert not second.matches_template_hash(first.frame)
     assert first.template != second.template

@@ -336,16 +336,6 @@ def test_bar_shows_the_remaining_share_of_a_lease(left: float, low: bool) -> Non
     assert bar.left == pytest.approx(max(0.0, left / 3600))
 
 
-def test_details_have_the_released_members_of_services_and_leases() -> None:
-    scene = Scene()
-    scene.role("db", "api", left=600.0)
-    details = rows(view_of(scene))["db"].details
-    assert details
-    (service,) = details.services
-    assert (service.name, service.state, service.reason) == ("api", State.SYNCED, Reason.UP_TO_DATE)
-    assert details.leases[-1].ends == NOW + 600
-
-
 # --- rotations ------------------------------------------------------------------------------------
 
 

@@ -13,7 +13,7 @@ from bridge.model.text.times import timestamp
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import lease_lines, state_cell
-from bridge.report.vault_status.explanation import summary_with_parsed_cause
+from bridge.report.vault_status.explanation import summary_with_message
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -89,6 +89,7 @@ def test_a_line_names_one_expiry_and_that_is_the_earliest():
         next="a new credential is issued",
         next_at=NOW + 6 * 3600,
         because=f"it expires at {timestamp(NOW + 9 * 3600)}",
+        by_expiry=True,
     )
     condition = replace(after_failure()[0], leases=(lease,))
     (line,) = lease_lines(condition, NOW)
@@ -114,15 +115,8 @@ def test_a_retired_lease_asks_for_no_renewal():
     assert "renewed" not in line
 
 
-def test_wait_says_the_outcome_once():
-    condition, _ = after_failure()
-    summary = "v2 failed on web and was rolled back; v1 is in use"
-    line = summary_with_parsed_cause(summary, condition.message, condition.state)
-    assert line == f"{summary}. Cause: its health check failed (exit 137)"
-
-
 def test_wait_does_not_give_a_healthy_service_as_the_cause():
     summary = "v2 failed on web; v1 and v2 are in use"
     message = "pay: db_v2 is held back, since it failed on web: it died"
-    assert summary_with_parsed_cause(summary, message, "Held") == f"{summary}. Cause: it died"
-    assert summary_with_parsed_cause("v3 is held", message, "Held").endswith(message)
+    assert summary_with_message(summary, message, "Held") == f"{summary}. Cause: it died"
+    assert summary_with_message("v3 is held", message, "Held").endswith(message)

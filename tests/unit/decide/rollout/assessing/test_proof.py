@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.swarm.fingerprint import template_hash_without_secrets
+from bridge.model.swarm.fingerprint import template_hashes_as_printed
 from tests.days.day import Day
 from tests.days.rows import CHECKS, Row
 from tests.days.shown import Sidecar
@@ -169,7 +169,7 @@ def test_the_pause_grows_only_after_the_short_ones(monkeypatch):
 def test_the_template_hash_of_an_earlier_release_is_still_known():
     day = day_of("force", -1)
     (service,) = day.bridge.look().services
-    stored = template_hash_without_secrets(day.bridge.swarm.service(service.id)["Spec"])
+    stored = template_hashes_as_printed(day.bridge.swarm.service(service.id)["Spec"]).forced
     assert service.matches_template_hash(stored)
     assert not replace(service, forced_template_hash="another").matches_template_hash(stored)
 

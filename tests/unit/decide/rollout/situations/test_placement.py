@@ -89,7 +89,7 @@ def test_an_update_is_held_only_if_it_is_certain_to_find_no_node(nodes, fields, 
 
 @pytest.mark.parametrize(
     ("error", "constraints", "is_held"),
-    [(TOO_LARGE, (), True), (UNSATISFIED, None, True), (UNSATISFIED, (), False), ("", (), False)],
+    [(TOO_LARGE, (), True), (UNSATISFIED, (), False), ("", (), False)],
 )
 def test_the_schedulers_error_counts_unless_the_nodes_refute_it(error, constraints, is_held):
     api = service_of("api", "db_v1", constraints=constraints)
