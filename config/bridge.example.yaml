@@ -44,18 +44,18 @@ docker:
 
 poll:
   interval: auto            # how often each Vault path is checked; auto is 1s to 30s, for about 2 requests a second
-  at_rest: 1s               # with auto: the shortest period of a KV path that has not just changed; `init` writes 30s
+  at_rest: 30s              # with auto: the shortest period of a KV path that has not just changed
   # trigger: {mount: secret, path: bridge-trigger}   # read every second; a write to this path starts a poll
 
 rollout:
-  max_in_flight: 1          # how many services are updated at the same time; `init` writes 5
-  start_with_one: false     # or true, as `init` writes: a new version goes to one service first
+  max_in_flight: 5          # how many services are updated at the same time
+  start_with_one: true      # a new version goes to one service first
   settle: 0s                # wait this long for further changes, to roll them out in one update
   settle_max: 5m            # the longest delay that `settle` may cause
   # bake: 30s               # how long all tasks must stay up on a new version; one must outlast its health check
   timeout: 10m              # a rollout fails after this long without progress
   on_failure: service       # or all: after a failure, roll back every service that has the version
-  on_unchanged: roll        # or skip: do not restart a service if a new KV version changes none of its files
+  on_unchanged: skip        # or roll: restart a service even if a new KV version changes none of its files
   on_drift: repair          # or hold: if somebody changes a service's secret, leave it until the next version
   guess_workers: true       # or false: tasks that exit with 0 confirm a version only with `kind: worker`
   on_finished_job: hold     # or scale_to_zero: update a stack's finished job at 0 replicas; the next deploy runs it

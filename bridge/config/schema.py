@@ -303,10 +303,10 @@ class Poll(Model):
     1s and 30s, for about 2 requests a second in total, and checks a path more often just after it
     has changed.
     """
-    at_rest: Interval = 1.0
+    at_rest: Interval = 30.0
     """With `interval: auto`, the shortest time between two checks of a KV path, a tree or the
     definition of a role that has not just changed. A write to it is noticed up to this much later.
-    Static roles, leases, `trigger` and `vault.requests` keep their pace. `init` writes `30s`.
+    Static roles, leases, `trigger` and `vault.requests` keep their pace.
     """
     trigger: Trigger | None = None
     """A path that the bridge reads every second. A write to it starts a poll of the paths listed in
@@ -326,15 +326,15 @@ class Window(Model):
 class Rollout(Model):
     """How services are updated to a new version."""
 
-    max_in_flight: InFlight = 1
+    max_in_flight: InFlight = 5
     """How many services are updated at the same time. A percentage such as `25%` refers to the
     services whose secrets are being rolled out, and means at least one. The next service starts
     once one has converged, without waiting for `bake`: use `canary` or `waves` for that.
     """
-    start_with_one: bool = False
+    start_with_one: bool = True
     """Whether only one service at a time gets a new version, until one has finished its update and
     runs a task on it. After that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
-    `init` writes `true`, with `max_in_flight: 5`."""
+    """
     settle: Duration = 0.0
     """How long to wait for further changes, so that they are rolled out in one update."""
     settle_max: Duration = 300.0
@@ -351,7 +351,7 @@ class Rollout(Model):
     """What happens if somebody gives a service another version. `repair` changes it back. `hold`
     leaves it until the next version or `retry`.
     """
-    on_unchanged: Literal["roll", "skip"] = "roll"
+    on_unchanged: Literal["roll", "skip"] = "skip"
     """Whether a service is restarted for a new KV version that changes none of its files."""
     on_finished_job: OnFinishedJob = "hold"
     """An update would run a finished job again. `hold` leaves it on its version, which stays in

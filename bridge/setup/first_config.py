@@ -137,13 +137,11 @@ _HEAD = """\
 
 _REST = """\
 rollout:
-  on_unchanged: skip        # do not restart a service whose files are unchanged (default: roll)
   on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
                             # so that it runs again only at the next deploy (default: hold)
   guess_workers: false      # tasks that exit with 0 confirm a version only if their service
                             # has `kind: worker` (default: true)
-  start_with_one: true      # a new version goes to one service first (default: false)
-  max_in_flight: 5          # how many services are then updated at the same time (default: 1)
+#   max_in_flight: 5        # how many services are updated at the same time, after the first
 #   bake: 30s               # how long all tasks must stay up; one must outlast its health check
 #   timeout: 10m            # a rollout fails after this long without progress
 #   on_failure: service     # roll back only the service that failed; `all` rolls back every service
@@ -212,8 +210,7 @@ def _docker_lines(answers: Answers) -> Iterator[str]:
 def _poll_lines(answers: Answers) -> Iterator[str]:
     trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
     yield "poll:"
-    yield "  at_rest: 30s              # a write to a KV path is noticed up to this much later;"
-    yield "                            # the default of 1s costs 350 MB of audit log a day or more"
+    yield "  # at_rest: 30s            # a write to a KV path is noticed up to this much later"
     yield "  # interval: auto          # a duration replaces at_rest, and slows lease lookups too"
     yield f"  # trigger: {trigger}   # off by default; a write to this path starts a poll"
 

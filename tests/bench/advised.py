@@ -145,13 +145,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--services", type=int, default=10)
     parser.add_argument(
-        "--defaults", action="store_true", help="also one service at a time: 36 s more for each"
+        "--one-at-a-time",
+        action="store_true",
+        help="also one service at a time: 36 s more for each",
     )
     options = parser.parse_args()
     names = [f"api{number}" for number in range(options.services)]
     settings = {"as `init` writes": AS_INIT_WRITES}
-    if options.defaults:
-        settings["the defaults"] = {}
+    if options.one_at_a_time:
+        settings["one at a time"] = {"max_in_flight": 1}
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,

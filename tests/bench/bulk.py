@@ -271,12 +271,16 @@ def _scene(size: int, options: Options) -> Iterator[_Scene]:
         _write_all(lab, size, options)
         lab.rotate("ca")
         _configure(lab, size, options, services=False)
-        lab.settings(poll={})
+        lab.settings(poll={"at_rest": "1s"})
         lab.sync(options.timeout)
         _create_services(lab, size, options)
         _configure(lab, size, options, services=True)
         lab.docker_host = engine.address
-        rollout = {"bake": f"{options.bake:g}s", "max_in_flight": options.max_in_flight}
+        rollout = {
+            "bake": f"{options.bake:g}s",
+            "max_in_flight": options.max_in_flight,
+            "start_with_one": False,
+        }
         lab.settings(vault=vault_as_init_writes(lab), rollout=rollout, retain={})
         with options.subject.running(lab) as bridge:
             scene = _Scene(lab, bridge, engine, size, options)

@@ -41,7 +41,7 @@ class _Site:
         installation = stack.enter_context(closing(Installation(lab, *options)))
         if not at_rest:
             with installation.editing() as document:
-                del document["poll"]
+                document["poll"] = {"at_rest": "1s"}
         if postgres:
             database = stack.enter_context(closing(Database(lab.vault, postgres, lab.prefix)))
             database.role("shop", default_ttl="168h", max_ttl="720h")

@@ -44,7 +44,7 @@ def seconds_by_hand(lab: Lab, order: str, rotations: int) -> float:
 
 def seconds_by_bridge(lab: Lab, order: str, rotations: int, poll: Json | None = None) -> float:
     """Return the median seconds of a rotation by a bridge with default polling."""
-    lab.settings(poll=poll or {})
+    lab.settings(poll=poll or {"at_rest": "1s"})
     lab.secret("db", {_SERVICE: {"target": "db"}})
     lab.rotate("db")
     lab.sync()
@@ -64,7 +64,7 @@ def _seconds_with_wait(lab: Lab, order: str, rotations: int) -> tuple[float, flo
 
     The bridge has an alias, the status in Vault and the default bake, as `init` writes them.
     """
-    lab.settings(poll={})
+    lab.settings(poll={"at_rest": "1s"})
     lab.secret("db", {_SERVICE: {"target": "db"}}, alias=True)
     lab.rotate("db")
     lab.sync()

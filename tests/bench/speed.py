@@ -60,7 +60,7 @@ def _lab(paths: int) -> Iterator[tuple[Lab, Proxy]]:
             for number in range(1, paths):
                 lab.secret(f"s{number}", {}, kv={"path": f"s{number}/db"})
                 lab.rotate(f"s{number}/db")
-            lab.settings(poll={})
+            lab.settings(poll={"at_rest": "1s"})
             lab.sync()
             auth = {"method": "token", "token_file": str(lab.token_file)}
             lab.settings(vault={"address": lab.vault_address, "auth": auth})

@@ -109,7 +109,7 @@ class Pair:
         self.ours = [f"ours{n}" for n in range(setting.services)]
         self.theirs = [lab.name(f"hand{n}") for n in range(setting.services)]
         self._version = 1
-        rollout = {"bake": "1s", "max_in_flight": setting.in_flight}
+        rollout = {"bake": "1s", "max_in_flight": setting.in_flight, "start_with_one": False}
         lab.settings(rollout=rollout, poll={"interval": "500ms"})
         update = {
             "Monitor": int(setting.monitor * _NANO),

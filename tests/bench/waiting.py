@@ -73,7 +73,11 @@ def _delays(
     for name in names:
         lab.service(name, replicas=REPLICAS, secrets=[(lab.name(name), "db")], update=UPDATE)
         lab.secret(name, {name: {"target": "db"}}, alias=True)
-    poll = {"trigger": {"mount": lab.mount, "path": "bridge-trigger"}} if trigger else {}
+    poll = (
+        {"trigger": {"mount": lab.mount, "path": "bridge-trigger"}}
+        if trigger
+        else {"at_rest": "1s"}
+    )
     rollout = {"bake": f"{bake:g}s"}
     lab.settings(vault=vault_as_init_writes(lab), poll=poll, rollout=rollout, retain={})
     with subject.running(lab) as bridge:

@@ -48,7 +48,7 @@ class Sidecar(Bench):
     Args:
         checks_reuse: Whether each reused result is also computed anew.
         guesses_workers: The value of ``rollout.guess_workers``.
-        one_at_a_time: Whether ``max_in_flight`` and ``start_with_one`` keep their defaults.
+        one_at_a_time: Whether ``max_in_flight`` is 1, without ``start_with_one``.
     """
 
     settings = at_rest(SETTINGS)

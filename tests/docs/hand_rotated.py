@@ -21,7 +21,7 @@ def install(site):
     init, _, deploy = instead(commands, {"make install": INSTALL}).strip().rpartition("\n")
     site.sh(init)
     site.hurry()
-    site.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1s")
+    site.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1s")
     site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
     assert_shows_the_examples(site.sh(deploy), section)
     configuration = site.manager.file("bridge.yaml")

@@ -136,6 +136,10 @@ class Site:
         self.run_init(options, haproxy=haproxy)
         self.hurry()
         self.manager.edit("bridge.yaml", "at_rest: 30s", f"at_rest: {at_rest}")
+        if (
+            "# at_rest" in self.manager.file("bridge.yaml").read_text()
+        ):  # 0.10.0 has no comment sign
+            self.manager.edit("bridge.yaml", "# at_rest", "at_rest")
         self.manager.edit("bridge.yaml", "\nrollout:\n", "\naudit: {}\nrollout:\n  bake: 1s\n")
 
     def deploy_and_rotate(self):

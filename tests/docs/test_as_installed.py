@@ -50,7 +50,7 @@ def test_the_readme_and_a_leaked_value(installed):
 @pytest.mark.acceptance
 def test_a_rollback_just_after_a_write(installed):
     # A poll between the write and the command would rightly start the rollout.
-    installed.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1h")
+    installed.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1h")
     installed.sh(APPLY)
     before = task_ids(installed)
     installed.sh("vault kv put secret/shop/db password=wrong")

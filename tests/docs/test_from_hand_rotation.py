@@ -51,7 +51,7 @@ def test_the_readme_gives_its_example_to_no_existing_service(site, has_v1):
     output = site.sh(EXAMPLE + INIT)
     assert "the name db_password belongs to the hand-made" in output
     site.hurry()
-    site.manager.edit("bridge.yaml", "at_rest: 30s", "at_rest: 1s")
+    site.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1s")
     rotate = instead(ROTATE, {"--until": "--timeout 20s --until"})
     site.sh(for_a_test(f"set +e\n{DEPLOY}\n{SHOP}{rotate}true"))
     assert "vault-bridge adopt db_password" in site.sh("vault-bridge status", 3)

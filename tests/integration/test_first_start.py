@@ -74,7 +74,6 @@ def test_configuration_from_init_mirrors_and_rolls(new: Lab) -> None:
     assert len(_secret_ids(lab)) == 1
 
     written = _config(lab).read_text()
-    assert "\nrollout:\n  on_unchanged: skip" in written
     _config(lab).write_text(written.replace("#   bake: 30s", "  bake: 1s"))
     lab.cli("sync", "-c", str(_config(lab)))
     assert lab.swarm.read(lab.name("api"), lab.name("db")) == [value]

@@ -38,11 +38,14 @@ def tasks_in_state(lab: Lab, service: str, state: str) -> list[Json]:
 
 
 def use_defaults(lab: Lab) -> None:
-    """Replace the lab's quick timings with the bridge's defaults, and publish the status."""
+    """Replace the lab's quick timings with the bridge's defaults, and publish the status.
+
+    Only the poll stays quick, since nothing happens until it has seen a write.
+    """
     auth = {"method": "token", "token_file": str(lab.token_file)}
     status = {"mount": lab.mount, "annotate": True}
     vault = {"address": lab.vault_address, "auth": auth, "status": status}
-    lab.settings(vault=vault, poll={}, rollout={}, retain={})
+    lab.settings(vault=vault, poll={"at_rest": "1s"}, rollout={}, retain={})
 
 
 def wait(lab: Lab, *flags: str, code: int | None = 0) -> tuple[int, str]:

@@ -425,6 +425,8 @@ DEFAULT_BAKE = 30.0
 class Rollout:
     """The configured rollout rules. Durations are in seconds.
 
+    ``config/schema.py`` has the defaults that users get.
+
     Attributes:
         max_in_flight: The maximum number of services whose rollout has started but not converged.
         part_in_flight: That limit as a fraction of the affected services; 0 to use

@@ -48,7 +48,13 @@ def test_the_example_is_accepted() -> None:
     configuration = load(str(ROOT / "config" / "bridge.example.yaml"), {})
     assert configuration.warnings == ()
     assert configuration.desired.rollout == Rollout(
-        max_in_flight=1, settle=0, settle_max=300, bake=30, timeout=600
+        max_in_flight=5,
+        starts_with_one=True,
+        skips_unchanged=True,
+        settle=0,
+        settle_max=300,
+        bake=30,
+        timeout=600,
     )
     assert configuration.desired.retain == Retain(2, 86400)
     assert configuration.settings.vault.auth == AppRole(

@@ -62,7 +62,7 @@ def rolled(plan):
     return "".join(roll.service_name for roll in actions_of(plan, RollService))
 
 
-def test_init_writes_the_key_and_a_file_without_it_keeps_one_at_a_time(tmp_path):
+def test_one_service_and_then_five_go_with_the_file_of_init_and_without_the_section(tmp_path):
     def rollout_of(text):
         (tmp_path / "bridge.yaml").write_text(text)
         rollout = load(str(tmp_path / "bridge.yaml"), {}).desired.rollout
@@ -70,9 +70,7 @@ def test_init_writes_the_key_and_a_file_without_it_keeps_one_at_a_time(tmp_path)
 
     text = config_text(Answers(address="https://vault"))
     assert rollout_of(text) == (True, 5)
-    for key in ("start_with_one", "max_in_flight"):
-        text = text.replace(f"  {key}:", "#")
-    assert rollout_of(text) == (False, 1)
+    assert rollout_of(text[: text.index("rollout:")]) == (True, 5)
 
 
 def test_the_key_invalidates_a_plan_file():
