@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from importlib import import_module
 
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
@@ -24,8 +23,6 @@ def remedy(
         configured: The configuration keys that are already set for the secret, so that the advice
             does not suggest adding them.
     """
-    # Steps follow from the source's type, and a program may have loaded no configuration.
-    import_module("bridge.sources.kinds")
     condition = Condition(
         name=secret,
         state=State.HELD,

@@ -1,10 +1,12 @@
-"""No file imports a test file: what tests share stands in a support module."""
+"""No import goes round, and no file imports a test file. ``make contracts`` checks the layers."""
 
 import ast
+from graphlib import TopologicalSorter
 
+import grimp
 import pytest
 
-from tests.house.source import ROOT
+from tests.house.source import ROOT, modules
 
 
 def imports_a_test_file(text):
@@ -38,3 +40,16 @@ def test_no_file_imports_a_test_file():
         if imports_a_test_file(path.read_text())
     ]
     assert not importers, "Move what these files import into a module whose name lacks `test_`."
+
+
+def test_no_import_goes_round():
+    """Imports inside functions count, and so do those between a package and its own modules."""
+    graph = grimp.build_graph("bridge", cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    assert set(TopologicalSorter(imports).static_order()) == graph.modules  # a circle raises
+
+
+def test_no_module_is_loaded_by_its_name():
+    """Neither the test above nor the contracts would see such an import."""
+    loaders = [str(module.path) for module in modules() if "import_module" in module.text]
+    assert loaders == ["bridge/evidence/log_files.py"]  # it loads `gzip` and the like
