@@ -109,23 +109,19 @@ def _write_older_policy(lab):
     return printed
 
 
-def test_new_parameter_needs_a_new_policy_only_under_an_older_policy(lab, pki):
+def test_a_policy_without_the_rule_for_issuers_fails_the_check_and_issues_nothing(lab, pki):
     lab.service("web")
     serve(lab, pki)
     printed = _write_older_policy(lab)
     issued = _certificate_count(lab, pki)
-    assert "write the policy again" in _findings(lab, "warning", 0)
+    assert "issuer" in _findings(lab, "error", 3)
+    lab.cli("sync", code=3)
     assert _certificate_count(lab, pki) == issued
-    lab.sync()
 
-    section = pki_section(pki, alt_names=["api.shop.test"], ttl="5h")
-    lab.issued("tls", {"web": {}}, pki=section, files=FILES)
-    assert "write the policy again" in _findings(lab, "error", 3)
-    assert "write the policy again" in " ".join(lab.cli("sync", code=3).split())
     lab.vault.policy(lab.name("policy"), printed)
     lab.cli("check")
     lab.cli("sync")
-    assert lab.versions("tls_certificate") == {1, 2}
+    assert lab.versions("tls_certificate") == {1}
 
 
 @pytest.mark.parametrize(("behavior", "level"), [("err", "error"), ("truncate", "warning")])
@@ -161,15 +157,6 @@ def test_revoked_issuer_is_reported_until_it_is_replaced(lab, pki, below, by_roo
     new_issuer(lab, pki, "second")
     bridge.wait_for("good", version=2)
     assert served_certificate(lab).issuer.rfc4514_string() == "CN=second"
-
-
-def test_under_an_older_policy_a_revoked_issuer_is_no_outage(lab, pki, below):
-    below(pki)
-    lab.service("web")
-    serve(lab, pki)
-    _write_older_policy(lab)
-    lab.vault.put(f"{pki}/issuer/default/revoke")
-    assert "use another issuer" in lab.json("sync", code=3)["secrets"][0]["message"]
 
 
 def test_openbaos_bounds_are_foreseen(lab, pki):

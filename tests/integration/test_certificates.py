@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
 from cryptography import x509
 
 from tests.integration.pki_engine import (
@@ -64,9 +63,8 @@ def _cross_sign(lab: Lab, mount: str, parent: str, csr: str, name: str) -> None:
     lab.vault.put(f"{mount}/issuer/{issuer}", issuer_name=name)
 
 
-@pytest.mark.parametrize("may_read_issuers", [True, False], ids=["policy", "earlier-policy"])
 def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
-    lab: Lab, pki: str, may_read_issuers: bool
+    lab: Lab, pki: str
 ) -> None:
     names = {"common_name": "intermediate", "key_type": "ec"}
     csr = lab.vault.put(f"{pki}/intermediate/generate/internal", **names)["data"]["csr"]
@@ -76,8 +74,6 @@ def test_a_changed_chain_renews_only_the_certificates_whose_files_hold_it(
     lab.service("web", replicas=1)
     lab.issued("leaf", {}, pki=pki_section(pki), template="{{ certificate }}\n{{ private_key }}")
     serve(lab, pki)
-    if not may_read_issuers:
-        lab.vault.policy(lab.name("policy"), lab.cli("policy").replace("/issuer/*", "/unused"))
     lab.sync()
     new_issuer(lab, pki, "second")
     _cross_sign(lab, pki, "second", csr, "crossed")

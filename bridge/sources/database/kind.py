@@ -11,7 +11,7 @@ from bridge.errors import Exit, VaultError
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.user_location import UserLocation
 from bridge.model.text.statements import may_revocation_leave_user, statements_as_sql_text
 from bridge.model.vault.policy_rule import Rule
@@ -102,14 +102,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         for limit in reversed(limits):
             if not limit.seconds:
                 message = f"leases may be shorter, since the bridge may not read {limit.setting}"
-                if limit is limits[0]:
-                    yield Finding(
-                        Level.WARNING,
-                        where,
-                        message + missing_rules_suffix(policy_rule_to_read_mount_ttls(source)),
-                    )
-                else:  # the policies of earlier releases lack the rule for tokens
-                    yield Finding(Level.NOTE, where, f"{message}: write the policy again")
+                yield Finding(Level.WARNING, where, f"{message}: write the policy again")
             elif limit.seconds <= role.max_ttl:
                 role = RoleDocument(min(role.default_ttl, limit.seconds), limit.seconds)
                 cap = (
