@@ -164,7 +164,7 @@ class SwarmCache:
         self._moving: frozenset[str] = frozenset()
         self._recent: frozenset[str] = frozenset()
         self._recent_at = 0.0
-        self._listening = self._stopped = False
+        self._listening = False
         self._outdated = _OutdatedObjects()
 
     # --- called by the listener's thread ----------------------------------------------------------
@@ -225,10 +225,6 @@ class SwarmCache:
             self._outdated.config |= config
             self._outdated.nodes |= nodes
 
-    def disable(self) -> None:
-        """Make every read a full one from now on."""
-        self._stopped = True
-
     def begin_read(self, now: float) -> tuple[SwarmObservation, ObjectsToRefresh] | None:
         """Begin a read: return the latest observation and the objects to refresh in it.
 
@@ -241,7 +237,7 @@ class SwarmCache:
             outdated, self._outdated = self._outdated, _OutdatedObjects()
             listening = self._listening
         observation, self._observation = self._observation, None
-        if observation is None or outdated.everything or self._stopped or not listening:
+        if observation is None or outdated.everything or not listening:
             return None
         if now >= self._full_read_at + FULL_READ_INTERVAL or observation.view.unread:
             return None

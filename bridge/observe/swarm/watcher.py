@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from math import inf
 
-from bridge.errors import NotFound, NotGranted, SwarmRefused
+from bridge.errors import NotFound, SwarmRefused
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.cache import ObjectsToRefresh, SwarmCache, SwarmObservation
@@ -117,10 +117,5 @@ class SwarmWatcher:
         """Read some objects again; return None if a full read is needed."""
         try:
             return refresh_observation(self._swarm, observation, refresh, self._instance)
-        except NotGranted:
-            # An engine proxy with an earlier release's rules refuses reads of single objects.
-            self.cache.disable()
         except (NotFound, SwarmRefused):
-            # A service was removed in the meantime.
-            pass
-        return None
+            return None  # a service was removed in the meantime

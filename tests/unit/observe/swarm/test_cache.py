@@ -277,21 +277,15 @@ def test_interrupted_read_is_followed_by_a_full_one(
     assert scene.watch.is_whole
 
 
-def test_proxy_that_refuses_single_objects_is_tried_only_once(
+def test_a_refused_read_of_one_object_leads_to_a_full_read(
     scene: _Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    queried: list[str] = []
-
-    def denied(secret_id: str) -> Json:
-        queried.append(secret_id)
+    def denied(_secret_id: str) -> Json:
         raise NotGranted("no")
 
     monkeypatch.setattr(scene.swarm, "secret", denied)
     scene.mirror(2)
     assert _same(scene.read(), scene.truth())
-    scene.mirror(3)
-    assert _same(scene.read(), scene.truth())
-    assert len(queried) == 1
 
 
 def test_many_changes_force_a_full_read(scene: _Scene) -> None:
