@@ -17,7 +17,7 @@ from bridge.config import json_schema
 from bridge.errors import Exit
 from bridge.report.log.schema import log_event_table_lines, log_field_table_lines, log_schema
 from bridge.report.metrics.definitions import METRICS, Metric
-from bridge.report.policy.engine import engine_calls_table, haproxy_config
+from bridge.report.policy.engine import engine_calls_table
 from bridge.setup.stack import documented_stack_text
 from docs.man_page import man_page
 from docs.pictures import pictures
@@ -42,7 +42,6 @@ def pages() -> dict[Path, str]:
         ),
         ROOT / "docs/design/ranks.md": ranks_page(),
         ROOT / "compose/bridge.yml": documented_stack_text(),
-        ROOT / "compose/haproxy.cfg": haproxy_config(),
         ROOT / "docs/reference/engine-calls.md": "\n".join(_engine_calls()) + "\n",
         ROOT / "docs/reference/metrics.md": "\n".join(_metrics()) + "\n",
         ROOT / "docs/reference/commands.md": "\n".join(_commands()) + "\n",
@@ -225,22 +224,14 @@ def _engine_calls() -> Iterator[str]:
     yield "# Calls of the engine"
     yield ""
     yield (
-        "All that the bridge asks of the engine's API. Its calls are made from this list, and so"
-        " are the rules that `vault-bridge policy --engine` prints for a filtering proxy: what is"
-        " not here gets no further than 403. Each path begins with the API version, `/v1.41` or a"
-        " newer one; the question for that version may go without. Queries are shown as they are"
-        " encoded, as regular expressions, and a call has no other. Ids are whole ones."
+        "These are all the calls of Docker's API that the bridge makes, and"
+        " [the guard](../explanation/guard.md) refuses any other. Each path begins with the API"
+        " version, `/v1.41` or a newer one; `GET /version` may go without. Queries are shown as"
+        " they are encoded, as regular expressions, and a call has no other. Ids are whole ones."
+        " `vault-bridge policy --engine --json` prints this list."
     )
     yield ""
     yield from engine_calls_table()
-    yield ""
-    yield (
-        "What such a proxy does not protect from, and how to narrow it further, is in"
-        " [A proxy before the engine](../explanation/engine-proxy.md)."
-    )
-
-
-# --- the log --------------------------------------------------------------------------------------
 
 
 def _log() -> Iterator[str]:

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "init": {
-        "Write a configuration for one secret and one service, and the stack with the guard": (
-            "vault-bridge init --guard --address https://vault.example.net:8200"
+        "Write a configuration for one secret and one service, and the stack": (
+            "vault-bridge init --address https://vault.example.net:8200"
             " --secret db_password=shop/db:password@shop_api"
         ),
         "Also write the policy and an AppRole to Vault": ("vault-bridge init --existing --apply"),

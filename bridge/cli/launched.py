@@ -175,18 +175,11 @@ def stack_has_guard() -> bool:
     """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
     if not was_started_by_launcher():
         return False
-    from bridge.model.swarm.service import GUARD_LABEL
-    from bridge.sidecar.engine import open_engine
     from bridge.sidecar.guarding import SERVICE
     from bridge.sidecar.launcher import Launcher
     from bridge.sidecar.stack_file import read_stack
 
-    launcher = Launcher.of(os.environ)
-    if read_stack(launcher.stack_file, os.environ).guarded:
-        return True
-    with open_engine() as engine:
-        proxy = engine.services(launcher.stack).get(f"{launcher.stack}_{SERVICE}")
-    return proxy is not None and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
+    return SERVICE in read_stack(Launcher.of(os.environ).stack_file, os.environ).services
 
 
 def with_stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:

@@ -35,7 +35,7 @@ _WITHOUT_SWARM = (
     is_flag=True,
     help="Print a script that writes policies and roles.",
 )
-@click.option("--engine", is_flag=True, help="Print the HAProxy rules of the engine proxy.")
+@click.option("--engine", is_flag=True, help="List the calls of Docker's API; only as JSON.")
 @click.option(
     "--part",
     type=click.IntRange(min=1),
@@ -68,14 +68,14 @@ def policy(
     as an administrator of Vault. They are all called `swarm-bridge`, or `swarm-bridge-INSTANCE` if
     `instance` is set. `vault.policy` overrides that name.
 
-    `--engine` prints HAProxy rules that allow only the bridge's calls to the engine. They are the
-    same for every configuration, so none is read.
+    `--engine` needs JSON output. It lists the bridge's calls of Docker's API, as for an
+    authorization plugin. They are the same for every configuration, so none is read.
     """
     from bridge.report.policy import rules as written
     from bridge.report.policy.script import setup_script
 
     if engine:
-        _print_docker_proxy_rules(options)
+        _print_engine_calls(options)
         return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
@@ -113,13 +113,16 @@ def policy(
         _print_policy(bridge_parts, part)
 
 
-def _print_docker_proxy_rules(options: Options) -> None:
-    from bridge.report.policy import engine as engine_policy
+def _print_engine_calls(options: Options) -> None:
+    from bridge.report.policy.engine import permitted_engine_calls_json
 
-    if options.as_json:
-        print_json({"engine": engine_policy.permitted_engine_calls_json()})
-    else:
-        click.echo(engine_policy.haproxy_config(), nl=False)
+    if not options.as_json:
+        # A script may expect a proxy's rules here, so no other text may pass for a success.
+        raise click.UsageError(
+            "--engine lists the bridge's calls only with --json. To restrict the bridge to them,"
+            " use the guard in place of HAProxy: see docs/explanation/guard.md"
+        )
+    print_json({"engine": permitted_engine_calls_json()})
 
 
 def _rules_for_credentials_without_entry(

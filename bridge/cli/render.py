@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 import time
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -71,9 +71,9 @@ def render(
     The configuration needs no `vault`. Without a configuration, it uses the same engine as the
     `docker` command, and names all secrets that a bridge has mirrored there.
 
-    With `--own` it prints names for the Docker configs of the bridge's own stack, made from the
-    content of the configuration and of the `haproxy.cfg` beside it. A Docker config never changes,
-    so new content needs a new name. That needs no server.
+    With `--own` it prints a name for the Docker config of the bridge's own stack, made from the
+    content of the configuration. A Docker config never changes, so new content needs a new name.
+    That needs no server.
     """
     if (own or env) and (files or stack):
         raise click.UsageError("COMPOSE_FILE and --stack are for the override file only")
@@ -96,14 +96,12 @@ def render(
 
 def _print_compose_override_for_own_configs(options: Options) -> None:
     from bridge.runtime.text_files import read_bytes
-    from bridge.setup.render import own_configs_override
+    from bridge.setup.render import own_config_override
 
     instance, config = options.load().desired.instance, Path(options.config)
-    files = {}
-    for key, file in {"bridge": config, "proxy": config.with_name("haproxy.cfg")}.items():
-        with unreadable_as_usage_error(file), suppress(FileNotFoundError):
-            files[key] = file.name, read_bytes(file)
-    click.echo(own_configs_override(instance, files), nl=False)
+    with unreadable_as_usage_error(config):
+        content = read_bytes(config)
+    click.echo(own_config_override(instance, config.name, content), nl=False)
 
 
 def _print_current_secret_names(

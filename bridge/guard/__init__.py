@@ -15,7 +15,6 @@ what the engine has, and writes a request of its own. It keeps no state and has 
 
 The rule for a service's references is ``bridge.model.swarm.allowed``, which ``decide`` obeys too.
 
-In the stack, the guard's service is called ``proxy``, like the HAProxy that it replaces. An
-ordinary update can therefore switch a stack to the guard. It needs no health check, since its
-socket passes from task to task.
+In the stack, the guard's service is called ``proxy``. It needs no health check, since its socket
+passes from task to task.
 """

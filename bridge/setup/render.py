@@ -132,24 +132,20 @@ def compose_override(names: CurrentNames, compose_version: str = "") -> str:
     return dump_compose({**version_key, "secrets": secrets})
 
 
-def own_configs_override(instance: str, files: Mapping[str, tuple[str, bytes]]) -> str:
-    """Return a Compose file with names for the Docker configs of the bridge's own stack.
+def own_config_override(instance: str, file: str, content: bytes) -> str:
+    """Return a Compose file with a name for the Docker config of the bridge's own stack.
 
     A Docker config never changes, so new content needs a new name. Unchanged content keeps its
-    name, and no service restarts. Each is named with its file, since the Docker client does not
-    take that from the stack's own file then.
+    name, and no service restarts. The file is named again, since the Docker client does not take
+    it from the stack's own file then.
 
     Args:
-        files: Name and content of the file for each Docker config: ``bridge``, the configuration,
-            and ``proxy``, the proxy's rules. They are beside the stack's own file.
+        file: Name of the configuration file, which is beside the stack's own file.
     """
     prefix = "vault-bridge_" if instance == "default" else f"vault-bridge_{instance}_"
-    configs = {}
-    for key, (file, content) in files.items():
-        purpose = "config" if key == "bridge" else key
-        digest = hashlib.sha256(content).hexdigest()[:12]
-        configs[key] = {"file": f"./{file}", "name": f"{prefix}{purpose}_{digest}"}
-    return dump_compose({"version": OWN_COMPOSE_VERSION, "configs": configs})
+    digest = hashlib.sha256(content).hexdigest()[:12]
+    config = {"file": f"./{file}", "name": f"{prefix}config_{digest}"}
+    return dump_compose({"version": OWN_COMPOSE_VERSION, "configs": {"bridge": config}})
 
 
 def version_variables(names: CurrentNames) -> str:

@@ -33,7 +33,6 @@ def stack_text(
     prefix: str = PREFIX,
     config: str = "bridge.yaml",
     *,
-    guard: bool = False,
     port: int | None = None,
     networks: Sequence[str] = (),
 ) -> str:
@@ -42,7 +41,6 @@ def stack_text(
     Args:
         prefix: Prefix of the names of the bridge's own Docker secrets.
         config: Name of the configuration file, which is in the same folder as the stack's.
-        guard: Whether the service ``proxy`` is the guard, and not HAProxy.
         port: Where each manager publishes the status page; None if it is not published.
         networks: Names of existing networks that the bridges join.
     """
@@ -56,7 +54,6 @@ def stack_text(
         },
         config_file=inline(escape_dollars(f"./{config}")),
         config_prefix=f"vault-bridge_{instance}",
-        guard=guard,
         port=port,
         networks=_network_entries(networks),
     )

@@ -15,9 +15,7 @@ from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
-from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
-from bridge.report.policy.engine import haproxy_config
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar import guarding, publishing
@@ -32,10 +30,10 @@ CONFIG_PATH_IN_TASK = "/etc/vault-bridge/bridge.yaml"
 IMAGE_ID = "vault-bridge-image-id"
 """Container label with the image's id, so that a rebuild under the same tag replaces tasks."""
 
-HAPROXY = "haproxy:3.0"
+_HAPROXY = "haproxy:3.0"
 
 GENERATED_MARKER = "change nothing by hand"
-"""Marks HAProxy rules as generated, so that a deploy updates them."""
+"""Marks the rules of the service ``status`` as generated, so that a deploy updates them."""
 
 
 def config_content(file: str) -> bytes:
@@ -62,19 +60,6 @@ def write_secret_files(contents: Mapping[str, bytes]) -> None:
             Path(path).parent.mkdir(parents=True, exist_ok=True)
             Path(path).touch(0o600)
             Path(path).write_bytes(content)
-
-
-def updated_haproxy_rules(present: str, generated: str) -> str:
-    """Return this version's rules for HAProxy, with the optional rules that were turned on.
-
-    Rules without the mark ``GENERATED_MARKER`` are the operator's own, and stay.
-    """
-    if present and GENERATED_MARKER not in present:
-        return present
-    for line in map(str.strip, present.splitlines()):
-        if line.startswith("http-request allow"):
-            generated = generated.replace(f"# {line}\n", f"{line}\n")
-    return generated
 
 
 class Deployment:
@@ -127,18 +112,17 @@ class Deployment:
 
     @cached_property
     def haproxy_rules(self) -> dict[str, tuple[Path, str, str]]:
-        """Each HAProxy's rules as file, present content and new content, by service key."""
-        wanted = {} if self.stack.guarded else {"proxy": ("haproxy.cfg", haproxy_config())}
-        if http := self.configuration.settings.http:
+        """The rules of the service ``status``, if any: file, present content and new content."""
+        http = self.configuration.settings.http
+        if not (http and self.stack.publishes_status_page):
+            return {}
+        file = self.launcher.stack_file.with_name(publishing.RULES)
+        present = decode(_read_file(file)) if file.exists() else ""
+        if present and GENERATED_MARKER not in present:
+            text = present  # the operator's own
+        else:
             text = publishing.status_haproxy_config(http.port, tls=bool(http.cert_file))
-            wanted[publishing.SERVICE] = publishing.RULES, text
-        rules = {}
-        for key, (name, generated) in wanted.items():
-            if key in self.stack.services:
-                file = self.launcher.stack_file.with_name(name)
-                present = decode(_read_file(file)) if file.exists() else ""
-                rules[key] = file, present, updated_haproxy_rules(present, generated)
-        return rules
+        return {publishing.SERVICE: (file, present, text)}
 
     @cached_property
     def origin(self) -> DeployOrigin:
@@ -171,22 +155,20 @@ class Deployment:
         service = self.services.get(f"{self.launcher.stack}_{key}")
         return str(container_spec(service).get("Image", ""))
 
-    def deployed_haproxy_image(self) -> str:
-        """Return the image of HAProxy that the stack runs; empty if it runs none."""
-        proxy = self.services.get(f"{self.launcher.stack}_{guarding.SERVICE}")
-        is_guard = proxy and GUARD_LABEL in (proxy["Spec"].get("Labels") or {})
-        return self.deployed_image(publishing.SERVICE if is_guard else guarding.SERVICE)
+    def haproxy_image(self) -> str:
+        """Return the image that the service ``status`` runs, or else the default one."""
+        return self.deployed_image(publishing.SERVICE) or _HAPROXY
 
     def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
         """Write ``deploy.sh``, which the launcher runs, and the files that it needs.
 
         Args:
-            images: For the services ``bridge`` and ``proxy``.
+            images: For the services ``bridge`` and ``status``.
         """
         override = folder / "override.yml"
         override.write_text(dump_compose(self._build_compose_override(folder)), "utf-8")
         command = [
-            *("env", f"BRIDGE_IMAGE={images['bridge']}", f"HAPROXY_IMAGE={images['proxy']}"),
+            *("env", f"BRIDGE_IMAGE={images['bridge']}", f"HAPROXY_IMAGE={images['status']}"),
             *("docker", "stack", "deploy", "--resolve-image", "changed"),
             *(["--with-registry-auth"] if registry_auth else []),
             *("-c", str(self.launcher.stack_file), "-c", str(override)),

@@ -1,4 +1,4 @@
-"""The engine with the operator's rights, for calls that the bridge's proxy does not allow."""
+"""The engine with the operator's rights, for calls that the guard does not allow."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.text.masking import mask_engine_text
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
+from bridge.sidecar.launcher import PYTHON
 
 Json = dict[str, Any]
 
 SOCKET_PATH = "/var/run/docker.sock"
 SOCKET = f"unix://{SOCKET_PATH}"
-PYTHON = "/opt/vault-bridge/bin/python"
 _RUN = (PYTHON, "-I", "-S", "-c")
 _READ = "import sys; print(*(open(file, 'rb').read().hex() for file in sys.argv[1:]), 'end')"
 _CONNECT = (

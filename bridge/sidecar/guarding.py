@@ -23,13 +23,11 @@ def is_guarded(stack: str) -> bool:
 
 
 def stack_with_guard(stack: str) -> str | None:
-    """Return a stack with the guard, and with all edits outside the proxy's own entries.
+    """Return a stack with the guard in HAProxy's place, and all edits outside its own entries.
 
     Returns:
         None if it is not laid out as ``init`` writes it.
     """
-    if is_guarded(stack):
-        return stack
     # The service comes first, then the Docker config with HAProxy's rules.
     replacements = [render_stack_template("guard"), ""]
     if len(_HAPROXY_SERVICE.findall(stack)) != len(replacements) or "&service" not in stack:

@@ -15,6 +15,9 @@ from bridge.runtime.text_files import read_bytes
 
 MODE = 0o755
 
+PYTHON = "/opt/vault-bridge/bin/python"
+"""The interpreter in the bridge's image."""
+
 
 @dataclass(frozen=True, slots=True)
 class Launcher:

@@ -186,7 +186,10 @@ def _is_rolled_back(service: Json) -> bool:
 
 
 def _are_bridge_and_proxy_compatible(bridge: Json | None, proxy: Json | None) -> bool:
-    """Return whether two specs exist and work together; HAProxy fits any bridge."""
+    """Return whether two specs exist and work together.
+
+    HAProxy fits any bridge. A stack returns to it if the deploy that brought the guard fails.
+    """
     if not (bridge and proxy):
         return False
     return GUARD_LABEL not in (proxy.get("Labels") or {}) or _image_and_config_ids(

@@ -12,7 +12,7 @@ from bridge.config.yaml_file import read
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.setup.stack_file import interpolate
-from bridge.sidecar import publishing
+from bridge.sidecar import guarding, publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
 from bridge.sidecar.networking import Networking, swarm_name_if_external
 
@@ -42,7 +42,7 @@ class StackFile:
         mounts: Paths of volumes and Docker configs in a task.
         proxy_socket: The machine's path of the socket that the proxy mounts, if any.
         proxy_user: The proxy's user and group.
-        guarded: Whether its service ``proxy`` is the guard, and not HAProxy.
+        guarded: Whether its service ``proxy`` is the guard.
     """
 
     version: str
@@ -60,6 +60,11 @@ class StackFile:
     def publishes_status_page(self) -> bool:
         """Whether the stack publishes the status page."""
         return publishing.SERVICE in self.services
+
+    @property
+    def needs_conversion(self) -> bool:
+        """Whether it has HAProxy before the engine, which `deploy` replaces with the guard."""
+        return guarding.SERVICE in self.services and not self.guarded
 
     def provides_path(self, path: str) -> bool:
         """Return whether the stack puts a path into the bridges' containers."""
@@ -104,7 +109,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
 
 def _read_with_variables_expanded(file: Path, environ: Mapping[str, str]) -> Any:
     if not os.path.lexists(file):  # as between `make install` and `init`
-        advice = "`vault-bridge init --guard` writes it; add --existing if you have a configuration"
+        advice = "`vault-bridge init` writes it; add --existing if you have a configuration"
         raise ConfigError((ConfigProblem(str(file), 0, "", f"is not there: {advice}"),))
     source = read(str(file))
     if source.problems:

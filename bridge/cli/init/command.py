@@ -90,7 +90,7 @@ def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Funct
     "--run-as",
     type=click.Choice((STACK, MACHINE)),
     default=None,
-    help="Run as a stack behind a proxy (the default), or directly on the machine, as with"
+    help="Run as a stack behind the guard (the default), or directly on the machine, as with"
     " systemd.",
 )
 @_option_with_empty_default(
@@ -134,10 +134,12 @@ def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Funct
 @click.option(
     "--guard",
     is_flag=True,
-    help="Also write a launcher and the stack with the guard, or convert an existing stack file.",
+    help="Like --write-stack, and put the guard in HAProxy's place in an existing stack file.",
 )
 @click.option(
-    "--write-stack", is_flag=True, help="Also write a launcher and the stack with HAProxy instead."
+    "--write-stack",
+    is_flag=True,
+    help="With --existing, add a missing launcher, and let --force overwrite the stack file.",
 )
 @_option_with_empty_default(
     "--stack-name", metavar="NAME", help="Stack name for the launcher. Default: bridge[-INSTANCE]."
@@ -155,7 +157,7 @@ def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Funct
     is_flag=False,
     flag_value=9180,
     help="Publish the status page and metrics on each manager, with a token. It needs HAProxy's"
-    " image, also with --guard. Default port: 9180.",
+    " image. Default port: 9180.",
 )
 @click.option(
     "--network",
@@ -195,26 +197,29 @@ def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Funct
 @click.option("--yes", is_flag=True, help="Do not ask before using or writing to Vault.")
 @click.pass_obj
 def init(options: Options, /, **given: Any) -> None:
-    """Write a first configuration, and print what Vault must grant for it.
+    """Write a first configuration and its stack, and print what Vault must grant for it.
 
     It takes its answers from the options, and on a terminal asks for the rest. It validates the
-    configuration, writes it with comments, and prints the policies, the commands that write them to
-    Vault, and the stack. It writes nothing to Vault or the swarm without `--apply`, which needs an
-    administrator's token. It never prints the secret id.
+    configuration, and writes it with comments, beside the stack and its launcher. It prints the
+    policies, and the commands that write them to Vault. It writes nothing to Vault or the swarm
+    without `--apply`, which needs an administrator's token. It never prints the secret id.
 
     `--apply` finds the token as `vault` does, in $VAULT_TOKEN or ~/.vault-token, and sends it only
     to $VAULT_ADDR. For another address, name a token with `--admin-token-env` or
     `--admin-token-file`. With `--network`, it asks before it sends that token to $VAULT_ADDR.
 
     With `--existing` it takes the answers from the existing configuration, and does not change that
-    file. It also leaves an existing stack that differs, unless `--force` is given. It prints no
-    commands for a login that exists.
+    file. It also leaves an existing stack file, unless `--write-stack --force` is given. It prints
+    no commands for a login that exists.
     """
     from bridge.cli.init.mounts import mount_warnings
 
     init_options = environment.with_environment_answers(InitOptions(**given))
     answers, configuration, files = _answers_and_configuration(options, init_options)
     stack_file = init_stack.stack_file_of(Path(options.config))
+    # `--existing --force` may be meant only for Vault's policies, and must not discard edits.
+    if answers.stack and not (init_options.existing and os.path.lexists(stack_file)):
+        init_options = replace(init_options, write_stack=True)
     init_options = networks.with_external_networks(init_options, answers, stack_file)
     networks.warn_of_loopback_vault_address(answers)
     login = ExistingLogin()
@@ -252,7 +257,7 @@ def init(options: Options, /, **given: Any) -> None:
     if options.as_json:
         print_json({"written": written} | output)
         return
-    next_steps = init_stack.next_steps(options.config, answers, launcher, init_options.networks)
+    next_steps = init_stack.next_steps(options.config, answers, launcher)
     if (
         init_options.apply
     ):  # on the stream of the progress lines: `docker run` keeps no order between two
@@ -540,9 +545,7 @@ def _init_result_json(
         output["docker_secrets"] = [
             line for part, line in by_part if login.lacks_credential_part(part)
         ]
-        output["stack"] = stack_text(
-            answers, prefix, Path(config).name, guard=given.guard, networks=given.networks
-        )
+        output["stack"] = stack_text(answers, prefix, Path(config).name, networks=given.networks)
     return output
 
 

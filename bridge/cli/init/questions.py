@@ -23,10 +23,8 @@ if TYPE_CHECKING:
 METHODS = tuple(auth.METHODS)
 STACK, MACHINE = "stack", "machine"
 
-_GUARD = "guard"
 _WAYS_TO_RUN = f"""\
-  {_GUARD}    as a stack, behind the guard: the bridge can change only secrets and their references
-  {STACK}    as a stack, behind HAProxy: the bridge can change any service
+  {STACK}    as a stack, behind the guard: the bridge can change only secrets and their references
   {MACHINE}  on this machine, as with systemd"""
 
 
@@ -87,13 +85,10 @@ def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
     address = given.address or click.prompt("Address of Vault", err=True)
     method = _ask(given.auth, "How the bridge logs in", METHODS[0], METHODS)
     given = replace(given, address=address, auth=method)
-    if given.run_as or given.guard or not on_terminal():
+    if given.run_as or given.writes_stack or not on_terminal():
         return replace(given, run_as=given.run_as or STACK)
     say(_WAYS_TO_RUN, err=True)
-    run_as = _ask("", "How it runs", _GUARD, (_GUARD, STACK, MACHINE))
-    if run_as == _GUARD:
-        return replace(given, run_as=STACK, guard=True)
-    return replace(given, run_as=run_as)
+    return replace(given, run_as=_ask("", "How it runs", STACK, (STACK, MACHINE)))
 
 
 def _ask(value: str | None, question: str, default: str, choices: tuple[str, ...] = ()) -> str:

@@ -1,4 +1,4 @@
-"""`init --write-stack`: the stack's files, and the steps that follow."""
+"""The stack's files that `init` writes, and the steps that follow."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -85,9 +85,11 @@ def _is_launcher_installed(launcher: Launcher) -> bool:
 
 
 def _bridge_image_name(answers: Answers) -> str:
-    from bridge.sidecar.engine import PYTHON, open_engine
+    from bridge.sidecar.launcher import PYTHON
 
     if sys.executable == PYTHON and (container := this_container()):
+        from bridge.sidecar.engine import open_engine
+
         with suppress(SwarmError), open_engine(answers.docker_host) as engine:
             return str(engine.api.inspect_container(container)["Config"]["Image"])
     return f"vault-swarm-bridge:{__version__}"
@@ -101,10 +103,10 @@ def has_guard(stack_file: Path) -> bool:
 
 
 def _file_text_or_empty(file: Path) -> str:
-    from bridge.runtime.text_files import decode, read_bytes
+    from bridge.runtime.text_files import read_text
 
     with suppress(OSError, ValueError):
-        return decode(read_bytes(file)).replace("\r\n", "\n")
+        return read_text(file).replace("\r\n", "\n")
     return ""
 
 
@@ -114,17 +116,36 @@ def _should_add_guard_by_editing_stack(given: InitOptions) -> bool:
 
 def replace_haproxy_with_guard_if_requested(launcher: Launcher, given: InitOptions) -> None:
     """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
+    file = launcher.stack_file
+    if _should_add_guard_by_editing_stack(given) and file.exists() and not has_guard(file):
+        replace_haproxy_with_guard(launcher)
+
+
+def stack_before_and_after_guard(launcher: Launcher) -> tuple[str, str]:
+    """Return the text of a stack file with HAProxy, and its text with the guard instead.
+
+    Raises ``click.UsageError`` if only a new file can have the guard.
+    """
     from bridge.sidecar.guarding import stack_with_guard
 
-    file = launcher.stack_file
-    if not _should_add_guard_by_editing_stack(given) or not file.exists() or has_guard(file):
-        return
-    present = _file_text_or_empty(file)
+    present = _file_text_or_empty(launcher.stack_file)
     text = stack_with_guard(present)
     if text is None:
+        # Without --image, the launcher would run the deployed release, which may have no guard.
+        options = "--existing", "--guard", "--force", "--image", launcher.image
         raise click.UsageError(
-            f"{file} is not laid out as `init` writes it: save your edits, and add --force"
+            f"{launcher.stack_file} needs the guard as its service `proxy`, but is not laid out as"
+            " `init` writes it. Save a copy, and write it again with"
+            f" `{encode.shell(launcher.file.name, 'init', *options)}`, adding `--publish PORT` if"
+            " it publishes the status page. Then repeat your edits, and deploy that image"
         )
+    return present, text
+
+
+def replace_haproxy_with_guard(launcher: Launcher) -> None:
+    """Rewrite the stack file, and keep the former one beside it. Raises ``click.UsageError``."""
+    file = launcher.stack_file
+    present, text = stack_before_and_after_guard(launcher)
     former = file.with_name(f"{file.name}.old")
     mode = file.stat().st_mode & 0o777
     write_atomically(former, present.encode(), mode)
@@ -138,7 +159,6 @@ def stack_files_to_write(
     """Return the contents of the files, and the modes of those that need a special one."""
     import secrets
 
-    from bridge.report.policy.engine import haproxy_config
     from bridge.setup.first_config import HTTP_CONFIG_LINE
     from bridge.setup.stack import PREFIX, stack_text
     from bridge.sidecar import publishing
@@ -146,16 +166,9 @@ def stack_files_to_write(
 
     folder, file = launcher.config.parent, launcher.stack_file
     prefix = given.docker_prefix or PREFIX
-    # A stack that is written again, as for --publish, must not lose its guard unnoticed.
-    guard = given.guard or has_guard(file)
     port = answers.publish or None
-    text = stack_text(
-        answers, prefix, launcher.config.name, guard=guard, port=port, networks=given.networks
-    )
-    contents = {file: text}
-    if not guard:
-        contents[folder / "haproxy.cfg"] = haproxy_config()
-    contents[launcher.file] = launcher.text()
+    text = stack_text(answers, prefix, launcher.config.name, port=port, networks=given.networks)
+    contents = {file: text, launcher.file: launcher.text()}
     token = folder / publishing.TOKEN
     if answers.publish:
         http = configuration.settings.http
@@ -175,9 +188,7 @@ def stack_files_to_write(
     return contents, {launcher.file: MODE, token: 0o600}
 
 
-def next_steps(
-    config: str, answers: Answers, launcher: Launcher | None, networks: Sequence[str] = ()
-) -> Iterator[str]:
+def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iterator[str]:
     """Yield the closing lines of `init`."""
     from bridge.sidecar.publishing import TOKEN
 
@@ -195,9 +206,7 @@ def next_steps(
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:
-        options = "".join(f" --network {encode.shell(name)}" for name in networks)
-        yield f"  {program} init --existing --guard{options}"
-        yield f"  or, behind HAProxy: {program} init --existing --write-stack{options}"
+        yield f"  {program} init --existing --guard"
     else:
         yield from (f"  {program} check", f"  {program} run")
 

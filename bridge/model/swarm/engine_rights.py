@@ -1,6 +1,6 @@
 """Every Engine API call that the bridge makes.
 
-The client builds its requests from this list, and so does the generator of the proxy's allow-list.
+The client builds its requests from this list, and the guard its routes.
 """
 
 from __future__ import annotations
