@@ -18,6 +18,7 @@ import click
 
 from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init.questions import on_terminal
+from bridge.cli.init.stack import replace_haproxy_with_guard, stack_before_and_after_guard
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Exit, SwarmError
@@ -39,7 +40,8 @@ _EXPECTED = "expected.json"
     "--proxy-image",
     metavar="IMAGE",
     envvar="HAPROXY_IMAGE",
-    help="HAProxy's image; or $HAPROXY_IMAGE. Default: the deployed one, at first haproxy:3.0.",
+    help="HAProxy's image, for `init --publish`; or $HAPROXY_IMAGE. Default: the deployed one, at"
+    " first haproxy:3.0.",
 )
 @click.option("--with-registry-auth", is_flag=True, help="Send your registry login to the swarm.")
 @click.option("--dry-run", is_flag=True, help="Check and show the plan; deploy nothing.")
@@ -55,7 +57,8 @@ def deploy(options: Options, /, **given: Any) -> None:
     stack, and waits until a new bridge leads. It exits with 5 if the new tasks fail, and with 3
     after the timeout.
 
-    It needs the launcher that `init --guard` or `init --write-stack` writes.
+    It needs the launcher that `init` writes. If the stack file has HAProxy before the engine, it
+    puts the guard in its place.
     """
     from bridge.sidecar.deployment import Deployment
     from bridge.sidecar.engine import open_engine
@@ -88,7 +91,7 @@ def deploy(options: Options, /, **given: Any) -> None:
 def _review_and_prepare_deploy(
     options: Options, deployment: Deployment, folder: Path, arguments: Mapping[str, Any]
 ) -> None:
-    from bridge.sidecar.deployment import HAPROXY, write_secret_files
+    from bridge.sidecar.deployment import Deployment, write_secret_files
     from bridge.sidecar.former_configs import ids_of_configs_created_by_deploy
     from bridge.sidecar.launcher import MODE
     from bridge.sidecar.progress import ExpectedDeployment
@@ -98,7 +101,7 @@ def _review_and_prepare_deploy(
     published = os.environ.get("BRIDGE_PULLED", ""), deployment.deployed_image("bridge")
     images = {
         "bridge": deployment.engine.image_with_digest(launcher.image, published),
-        "proxy": arguments["proxy_image"] or deployment.deployed_haproxy_image() or HAPROXY,
+        "status": arguments["proxy_image"] or deployment.haproxy_image(),
     }
     write_secret_files(deployment.read_secrets())
     for line in _describe_changes(deployment, images):
@@ -113,13 +116,10 @@ def _review_and_prepare_deploy(
     if arguments["dry_run"]:
         _exit_without_deploying(options, Exit.DONE, "Nothing was deployed.")
     if not arguments["yes"]:
-        if on_terminal():
-            question = "Deploy this, and undo that change?" if staleness else "Deploy this?"
-            click.confirm(question, abort=True, err=True)
-        elif staleness:
-            _exit_without_deploying(
-                options, Exit.HELD, "Nothing was deployed. To undo that change, use --yes."
-            )
+        _require_consent(options, is_stale=bool(staleness))
+    if deployment.stack.needs_conversion:
+        replace_haproxy_with_guard(launcher)
+        deployment = Deployment(deployment.engine, launcher, options.config)
     deployment.engine.tag_pinned_image(images["bridge"], launcher.stack)
     files = [
         (str(launcher.file), replace(launcher, image=images["bridge"]).text(), MODE),
@@ -136,6 +136,17 @@ def _review_and_prepare_deploy(
     deployment.write(folder, images, registry_auth=arguments["with_registry_auth"])
 
 
+def _require_consent(options: Options, *, is_stale: bool) -> None:
+    """Ask on a terminal. Without one, go on unless the deploy would undo somebody's change."""
+    if on_terminal():
+        question = "Deploy this, and undo that change?" if is_stale else "Deploy this?"
+        click.confirm(question, abort=True, err=True)
+    elif is_stale:
+        _exit_without_deploying(
+            options, Exit.HELD, "Nothing was deployed. To undo that change, use --yes."
+        )
+
+
 def _exit_without_deploying(options: Options, code: Exit, message: str) -> NoReturn:
     say(message, err=True)
     if options.as_json:
@@ -148,9 +159,13 @@ def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iter
     from bridge.sidecar.deployment import GENERATED_MARKER
     from bridge.sidecar.diffs import configuration_diff, text_diff
 
-    guard = {"proxy": images["bridge"]} if deployment.stack.guarded else {}
-    for key, image in {**images, **guard}.items():
-        if (deployed := deployment.deployed_image(key)) != image:
+    if deployment.stack.needs_conversion:
+        name = deployment.launcher.stack_file.name
+        yield from text_diff(name, *stack_before_and_after_guard(deployment.launcher))
+        yield f"This deploy edits {name}, so that the guard replaces HAProxy before the engine."
+    for key, image in {**images, "proxy": images["bridge"]}.items():
+        deployed = deployment.deployed_image(key)
+        if key in deployment.stack.services and deployed != image:
             yield f"Image of the {key}: {deployed or 'none'} → {image}"
     if "@" not in images["bridge"] and deployment.engine.api.info()["Swarm"]["Managers"] > 1:
         yield f"Note: {images['bridge']} is from no registry, so each manager needs its own copy."
