@@ -20,11 +20,9 @@ except ModuleNotFoundError:
         " Or run `make quick`, which installs them in .venv."
     ) from None
 
-from bridge.model.swarm.engine_rights import RIGHTS
 from tests.selections import marks_of
 from tests.support.database import Database
 from tests.support.exchange import ExchangeableSwarm
-from tests.support.haproxy import FilteringProxy
 from tests.support.isolation import forget_host_settings
 from tests.support.lab import Lab
 from tests.support.nodes import MultiNodeSwarm
@@ -240,30 +238,10 @@ def promtool_is_there() -> None:
     _require(prometheus=True)
 
 
-@pytest.fixture(scope="session")
-def filtered(run_directory: Path, swarm: Engine) -> Iterator[Callable[..., FilteringProxy]]:
-    """Start a filtering proxy in front of the engine; takes the options of ``FilteringProxy``."""
-    _require(haproxy=True)
-    proxies: list[FilteringProxy] = []
-
-    def new(**options: Any) -> FilteringProxy:
-        folder = Path(tempfile.mkdtemp(dir=run_directory)) / "haproxy"
-        proxies.append(FilteringProxy(folder, swarm.host, **options))
-        return proxies[-1]
-
-    yield new
-    for proxy in proxies:
-        proxy.close()
-
-
-@pytest.fixture(scope="session")
-def engine_host(request: pytest.FixtureRequest, swarm: Engine) -> str:
-    """The engine's address for bridges; a filtering proxy's with ``$BRIDGE_TEST_FILTERED``."""
-    if not os.environ.get("BRIDGE_TEST_FILTERED"):
-        return swarm.host
-    optional = [right for right in RIGHTS if right.optional]
-    proxy: FilteringProxy = request.getfixturevalue("filtered")(more=optional)
-    return proxy.address
+@pytest.fixture
+def stack_can_run() -> None:
+    """Skip a test without private engines, or without HAProxy for a published status page."""
+    _require(engine=True, haproxy=True)
 
 
 @pytest.fixture
@@ -272,13 +250,12 @@ def lab(
     tmp_path: Path,
     running_swarm: Engine,
     vault: VaultServer,
-    engine_host: str,
 ) -> Iterator[Lab]:
     """One test's own mount and name prefix on both servers.
 
     With ``$BRIDGE_TEST_GUARD`` its bridges are behind a guard, and any refusal fails the test.
     """
-    test_lab = Lab(tmp_path, running_swarm, vault, engine_host)
+    test_lab = Lab(tmp_path, running_swarm, vault)
     if os.environ.get("BRIDGE_TEST_GUARD") and not request.node.get_closest_marker("unguarded"):
         test_lab.behind_guard()
     yield test_lab

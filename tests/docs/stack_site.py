@@ -118,22 +118,18 @@ class Site:
         for node in self.nodes.names:
             import_haproxy(self.nodes.engine(node), "haproxy:3.0")
 
-    def run_init(self, options="", *, haproxy=False):
+    def run_init(self, options=""):
         self.sh(EXAMPLE)
-        init = INIT
-        if haproxy:
-            init = instead(init, {"--guard": "--write-stack"})
+        if "--publish" in options:
             self.add_haproxy()
-        elif "--publish" in options:
-            self.add_haproxy()
-        output = self.sh(instead(init, {" init ": f" init {options} "}))
+        output = self.sh(instead(INIT, {" init ": f" init {options} "}))
         assert "does not expire" in output
         assert output.endswith("vault-bridge deploy\n")
         assert "vault write" not in output
 
-    def init(self, options="", *, haproxy=False, at_rest="1s"):
+    def init(self, options="", *, at_rest="1s"):
         """Run `init`, and shorten the waits in its files; ``test_as_installed`` keeps them."""
-        self.run_init(options, haproxy=haproxy)
+        self.run_init(options)
         self.hurry()
         self.manager.edit("bridge.yaml", "at_rest: 30s", f"at_rest: {at_rest}")
         if (
@@ -393,7 +389,7 @@ class Site:
 
 
 @pytest.fixture
-def site(run_directory, clean, filtered):
+def site(run_directory, clean, stack_can_run):
     with ExitStack() as exit_stack:
         folder = Path(tempfile.mkdtemp(dir=run_directory))
         for each in (run_directory, folder):

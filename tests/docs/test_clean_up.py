@@ -141,7 +141,7 @@ class Shop(Site):
         eventually(lambda: self.valid_certificates() == {root, served}, SLOW)
 
 
-def test_no_login_is_refused_and_no_user_left_over(run_directory, postgres, filtered):
+def test_no_login_is_refused_and_no_user_left_over(run_directory, postgres, stack_can_run):
     with ExitStack() as exit_stack:
         shop = Shop(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, postgres)
         shop.open()

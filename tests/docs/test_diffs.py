@@ -34,7 +34,7 @@ def files():
     return {
         CONFIG: config_text(answers),
         UNIT: (ROOT / "config/vault-bridge.service").read_text(),
-        "/etc/vault-bridge/bridge.yml": stack_text(answers, guard=True, networks=["infra"]),
+        "/etc/vault-bridge/bridge.yml": stack_text(answers, networks=["infra"]),
         "shop.yml": re.search(r"cat > shop.yml .*\n((?s:.*?))YAML\n", readme)[1],
     }
 

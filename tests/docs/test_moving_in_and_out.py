@@ -107,7 +107,7 @@ class DjangoSite(Site):
 
 
 @pytest.fixture(params=["superuser", "master"])
-def site(request, run_directory, clean, filtered):
+def site(request, run_directory, clean, stack_can_run):
     with ExitStack() as exit_stack:
         site = DjangoSite(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         site.init()

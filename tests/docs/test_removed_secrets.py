@@ -94,7 +94,7 @@ class Shop(Site):
         assert "sys/leases/" not in self.sh("vault-bridge policy")
 
 
-def test_no_credential_stays_valid_unseen(run_directory, postgres, filtered):
+def test_no_credential_stays_valid_unseen(run_directory, postgres, stack_can_run):
     with ExitStack() as exit_stack:
         shop = Shop(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, postgres)
         shop.open()

@@ -12,7 +12,6 @@ import pytest
 
 from tests.docs.pages import script_of
 from tests.docs.stack_site import (
-    STACK,
     Site,
     site,
 )
@@ -118,13 +117,6 @@ def test_deploy_advises_systemd_if_all_managers_are_drained(site):
     assert not site.sh("docker service ls -q")
 
 
-@pytest.mark.acceptance
-def test_set_up_behind_haproxy(site):
-    site = site(1)
-    site.init(haproxy=True, at_rest="30s")
-    site.deploy_and_rotate()
-
-
 class GuardedSite(Site):
     """The further steps of a stack with the guard."""
 
@@ -167,20 +159,6 @@ class GuardedSite(Site):
         is_switched = json.dumps({"label": [f"vault-bridge.alias_of={version_id}"]})
         eventually(lambda: bool(self.swarm.call("GET", "/secrets", filters=is_switched)))
 
-    def set_delay(self, seconds):
-        delay = {"Delay": seconds * 10**9}
-        self.swarm.update_service("shop_api", lambda spec: spec["UpdateConfig"].update(delay))
-
-    def move_over_in_a_rollout(self):
-        bridges = self.bridges()
-        self.set_delay(500)
-        self.begin_rollout("moved", 2)
-        self.sh(script_of(STACK, "Use the guard"))
-        assert not self.has_mark(2, "good")
-        assert self.bridges() == bridges
-        self.set_delay(5)
-        self.end_rollout("moved", 2)
-
     def kill_the_leaders_guard_in_a_rollout(self, version):
         status = json.loads(self.sh("vault-bridge status --json 2>/dev/null"))
         node = status["leader"]["host"].partition("/")[0]
@@ -205,23 +183,19 @@ class GuardedSite(Site):
 
 
 @pytest.mark.acceptance
-@pytest.mark.parametrize(("managers", "moves_over"), [(1, False), (3, True)])
-def test_life_behind_the_guard(run_directory, postgres, filtered, managers, moves_over):
+@pytest.mark.parametrize("managers", [1, 3])
+def test_life_behind_the_guard(run_directory, postgres, stack_can_run, managers):
     with ExitStack() as exit_stack:
         folder = Path(tempfile.mkdtemp(dir=run_directory))
         site = GuardedSite(exit_stack, folder, managers, postgres)
-        site.init(haproxy=moves_over)
+        site.init()
         site.start_shop()
-        if moves_over:
-            site.move_over_in_a_rollout()
         assert site.is_in_step()
         assert len(site.guards()) == managers
-        site.kill_the_leaders_guard_in_a_rollout(3 if moves_over else 2)
+        site.kill_the_leaders_guard_in_a_rollout(2)
         site.use_the_launcher()
         site.sh('vault-bridge rollback db_password --reason "logins fail" --wait')
-        assert (
-            site.swarm.read("shop_api", "db_password") == ["moved" if moves_over else "first"] * 2
-        )
+        assert site.swarm.read("shop_api", "db_password") == ["first"] * 2
         guards = site.guards()
         site.update_image()
         assert site.is_in_step()

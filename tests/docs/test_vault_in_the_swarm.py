@@ -109,7 +109,7 @@ class SiteWithVault(Site):
 
 
 @pytest.fixture
-def site(run_directory, filtered):
+def site(run_directory, stack_can_run):
     folder = Path(tempfile.mkdtemp(dir=run_directory))
     with closing(MultiNodeSwarm(folder / "nodes", managers=1, workers=0)) as nodes:
         site = SiteWithVault(nodes, folder)

@@ -1,38 +1,54 @@
-"""The engine proxy passes the bridge's calls, and nothing else.
+"""The bridge behind a filter of the user's, which passes the calls of `policy --engine --json`.
 
-Each rule is needed: without it something fails, and the message names the missing right.
+Each call is needed: without it something fails, and the message names the missing right.
 """
 
 from __future__ import annotations
 
-import http.client
 import re
-import socket
-from collections.abc import Callable, Iterator
+import tempfile
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
 
 import pytest
 
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
-from tests.support.haproxy import FilteringProxy
 from tests.support.lab import Lab
 from tests.support.processes import eventually
+from tests.support.proxy import Answer, Exchange, Phase, Proxy
 
 pytestmark = pytest.mark.delivery
 
 NEEDED = [right for right in RIGHTS if not right.optional]
 
-Filtered = Callable[..., FilteringProxy]
+Filtered = Callable[..., Proxy]
 
 
-def _used_rights(proxy: FilteringProxy) -> set[PermittedEngineCall]:
-    """Return the rights that the passed requests used."""
-    return {
-        right
-        for status, method, target in proxy.requests()
-        for right in RIGHTS
-        if status not in (403, 503) and right.method == method and re.search(right.pattern, target)
-    }
+def _permits(right: PermittedEngineCall, request: Exchange) -> bool:
+    return right.method == request.method and re.search(right.pattern, request.path) is not None
+
+
+@pytest.fixture
+def filtered(lab: Lab, run_directory: Path) -> Iterator[Filtered]:
+    """Start a proxy that passes the needed calls, except ``without``, and those in ``more``."""
+
+    def start(
+        without: Collection[PermittedEngineCall] = (), more: Collection[PermittedEngineCall] = ()
+    ) -> Proxy:
+        granted = [right for right in (*NEEDED, *more) if right not in without]
+
+        def refuse_others(request: Exchange, _phase: Phase) -> None:
+            if not any(_permits(right, request) for right in granted):
+                raise Answer(403, b'{"message": "not allowed"}')
+
+        proxy = Proxy(lab.swarm.host, Path(tempfile.mkdtemp(dir=run_directory)))
+        proxy.hook = refuse_others
+        return proxies.enter_context(closing(proxy))
+
+    with ExitStack() as proxies:
+        yield start
 
 
 def _wait_for_value(lab: Lab, value: str) -> None:
@@ -51,9 +67,9 @@ def test_rotations_pass_the_proxy_and_use_each_rule(lab: Lab, filtered: Filtered
         _wait_for_value(lab, lab.rotate("db"))
     eventually(lambda: 1 not in lab.versions("db"))  # pruned
     assert process.stop() == 0
-    refused = [request for request in proxy.requests() if request[0] == 403]
-    assert refused == []
-    assert _used_rights(proxy) == set(NEEDED)
+    used = {right for each in proxy.exchanges for right in RIGHTS if _permits(right, each)}
+    assert [each for each in proxy.exchanges if each.status == 403] == []
+    assert used == set(NEEDED)
 
 
 FIRST = (rights.VERSION, rights.SERVICES, rights.TASKS, rights.NODES, rights.SECRETS)
@@ -117,54 +133,6 @@ def test_any_other_missing_right_is_named(
     if right == rights.CREATE_CONFIG:
         scene.swarm.call("DELETE", f"/configs/vault-bridge.{scene.name('bridge')}.leader")
     _fails_without(scene, filtered, right)
-
-
-FORBIDDEN = (
-    ("GET", "/containers/json"),
-    ("POST", "/containers/create"),
-    ("POST", "/containers/x/exec"),
-    ("POST", "/exec/x/start"),
-    ("GET", "/containers/x/archive?path=/run/secrets"),
-    ("GET", "/containers/x/logs?stdout=1"),
-    ("POST", "/images/create?fromImage=x"),
-    ("GET", "/images/json"),
-    ("POST", "/build"),
-    ("GET", "/swarm"),
-    ("GET", "/swarm/unlockkey"),
-    ("POST", "/swarm/update?version=1"),
-    ("POST", "/swarm/leave"),
-    ("POST", "/nodes/x/update?version=1"),
-    ("DELETE", "/nodes/x"),
-    ("POST", "/services/create"),
-    ("DELETE", "/services/z4zcj5ryg0yzjcq8cyiwj3a0t"),
-    ("POST", "/services/z4zcj5ryg0yzjcq8cyiwj3a0t/update?version=1&rollback=previous"),
-    ("GET", "/services/z4zcj5ryg0yzjcq8cyiwj3a0t/logs?stdout=1"),
-    ("GET", "/configs"),
-    ("GET", "/configs/z4zcj5ryg0yzjcq8cyiwj3a0t"),
-    ("GET", "/volumes"),
-    ("POST", "/plugins/pull?remote=x"),
-    ("GET", "/info"),
-    ("POST", "/session"),
-    ("POST", "/auth"),
-)
-
-
-def test_everything_else_is_refused(swarm: object, filtered: Filtered) -> None:
-    proxy = filtered()
-    answers = {(method, path): _status(proxy, method, path) for method, path in FORBIDDEN}
-    assert answers == dict.fromkeys(FORBIDDEN, 403)
-    assert _status(proxy, "GET", "/nodes") == 200
-
-
-def _status(proxy: FilteringProxy, method: str, path: str) -> int:
-    connection = http.client.HTTPConnection("engine", timeout=60)
-    connection.sock = socket.socket(socket.AF_UNIX)
-    connection.sock.connect(proxy.address.removeprefix("unix://"))
-    connection.request(method, f"/v1.41{path}")
-    with connection.getresponse() as answer:
-        answer.read()
-    connection.close()
-    return answer.status
 
 
 def test_check_skips_what_needs_an_optional_right(lab: Lab, filtered: Filtered) -> None:

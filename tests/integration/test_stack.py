@@ -21,8 +21,9 @@ from bridge.model.versions.labels import GOOD, QUARANTINE
 from bridge.sidecar.launcher import Launcher
 from tests.support.certificates import Authority
 from tests.support.database import Database
-from tests.support.images import Registry, debian, docker, import_bridge, import_haproxy, wheels
+from tests.support.images import Registry, debian, docker, import_bridge, wheels
 from tests.support.lab import ROOT, Lab
+from tests.support.log_lines import log_lines
 from tests.support.nodes import MultiNodeSwarm
 from tests.support.postgres import Postgres
 from tests.support.processes import eventually
@@ -63,7 +64,6 @@ def stack(
     server, ca = tls_vault
     lab = Lab(tmp_path, swarm, server)
     import_bridge(swarm, "vault-swarm-bridge:local")
-    import_haproxy(swarm, "haproxy:local")
     lab.service("api", replicas=1)
     lab.rotate("db")
     names = {name: lab.name(name) for name in ("db", "api", "vault_secret_id", "stack_bridge")}
@@ -71,7 +71,6 @@ def stack(
         lab,
         swarm,
         bridge="vault-swarm-bridge:local",
-        haproxy="haproxy:local",
         ca=ca,
         init=[
             f"--secret={names['db']}=db:password@{names['api']}",
@@ -185,7 +184,7 @@ def test_stack_rotates_with_least_privilege(stack: tuple[Lab, BridgeStack]) -> N
         assert container["HostConfig"]["CapDrop"] in (["ALL"], ["CAP_ALL"])
     output = bridges.logs()
     assert not [canary for canary in lab.canaries if canary in output]
-    assert " 403 " not in output
+    assert "guard_refused" not in output
 
     _assert_own_credential_rotates(lab, bridges)
 
@@ -253,7 +252,7 @@ def _own_credential(lab: Lab, bridges: BridgeStack) -> str:
 @pytest.fixture
 def pulling(run_directory: Path) -> Iterator[tuple[PrivateSwarm, Registry]]:
     """An engine whose tasks pull their images, and a registry."""
-    if problems := missing(engine=True, haproxy=True, registry=True):
+    if problems := missing(engine=True, registry=True):
         pytest.skip("; ".join(problems))
     folder = Path(tempfile.mkdtemp(dir=run_directory))  # its sockets need short names
     swarm = PrivateSwarm(folder / "swarm", pulls=True)
@@ -341,11 +340,10 @@ def test_ten_rotations_by_an_image_that_was_pulled(
     built = _build(swarm, registry)
     _assert_release_is_whole(swarm, built, tmp_path / "wheel")
     _assert_small_and_bare(swarm, built, tmp_path / "exported.tar")
-    import_haproxy(swarm, "haproxy:local")
     (tmp_path / "next").mkdir()
     (tmp_path / "next/Dockerfile").write_text(f"FROM {built}\nLABEL next=1\n")
     docker(swarm, "build", "-t", "vault-swarm-next:1", str(tmp_path / "next"))
-    images = [registry.push(image) for image in ("haproxy:local", built, "vault-swarm-next:1")]
+    images = [registry.push(image) for image in (built, "vault-swarm-next:1")]
     docker(swarm, "image", "rm", "-f", *images)
 
     authority = Authority(tmp_path / "ca")
@@ -373,8 +371,7 @@ def test_ten_rotations_by_an_image_that_was_pulled(
         bridges = BridgeStack(
             lab,
             swarm,
-            bridge=images[1],
-            haproxy=images[0],
+            bridge=images[0],
             ca=authority.file.read_text(),
             custody=True,
         )
@@ -388,21 +385,18 @@ def test_ten_rotations_by_an_image_that_was_pulled(
                 swarm.call("POST", f"/containers/{_leader(bridges)}/kill?signal=KILL")
             if turn == 6:
                 lab.rotate("db")
-                bridges.deploy(images[2])
+                bridges.deploy(images[1])
         eventually(lambda: _own_credential(lab, bridges) == "vault_secret_id_v6")
         eventually(lambda: _is_marked(lab, "vault_secret_id_v6", GOOD))
         bridges.wait_healthy()
-        assert {c["Config"]["Image"] for c in bridges.containers()} == {images[2]}
+        assert {c["Config"]["Image"] for c in bridges.containers()} == {images[1]}
         eventually(lambda: {s["state"] for s in bridges.status()["secrets"]} == {"Synced"})
         output = bridges.logs()
         assert not [canary for canary in lab.canaries if canary in output]
-        assert " 403 " not in output
-        updates = [
-            line
-            for line in output.splitlines()
-            if f"/services/{_api_service_id(lab)}/update" in line
-        ]
-        assert len([line for line in updates if line.startswith("200 ")]) <= 24  # each once
+        assert "guard_refused" not in output
+        allowed = [line for line in log_lines(output) if line["event"] == "guard_allowed"]
+        updates = [line for line in allowed if line["object"] == f"service {lab.name('api')}"]
+        assert 0 < len(updates) <= 24  # each once
         bridges.close()
         lab.close()
 
@@ -410,13 +404,12 @@ def test_ten_rotations_by_an_image_that_was_pulled(
 @pytest.fixture
 def managers(run_directory: Path) -> Iterator[MultiNodeSwarm]:
     """A swarm of two managers, whose images are this machine's own files."""
-    if problems := missing(engine=True, haproxy=True):
+    if problems := missing(engine=True):
         pytest.skip("; ".join(problems))
     folder = Path(tempfile.mkdtemp(dir=run_directory))
     with closing(MultiNodeSwarm(folder / "nodes", managers=2, workers=0)) as nodes:
         for node in nodes.names:
             import_bridge(nodes.engine(node), "vault-swarm-bridge:local")
-            import_haproxy(nodes.engine(node), "haproxy:local")
             nodes.show_socket(node, "/run/docker.sock")
         yield nodes
 
@@ -444,7 +437,6 @@ def test_the_leaders_node_is_drained_in_the_middle_of_a_roll(
             lab,
             swarm,
             bridge="vault-swarm-bridge:local",
-            haproxy="haproxy:local",
             ca=authority.file.read_text(),
             socket="/var/run/docker.sock",
         )
@@ -513,7 +505,3 @@ def _leader(bridges: BridgeStack) -> str:
 
     eventually(has_leader)
     return str(containers[0]["Id"])
-
-
-def _api_service_id(lab: Lab) -> str:
-    return str(lab.swarm.service(lab.name("api"))["ID"])

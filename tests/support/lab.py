@@ -54,14 +54,9 @@ class Lab:
     """The resources of one test.
 
     Names of secrets and services are written without the prefix everywhere but in ``config``.
-
-    Args:
-        engine_host: The engine's address for its bridges, if that is a proxy's.
     """
 
-    def __init__(
-        self, folder: Path, swarm: Engine, vault: VaultServer, engine_host: str = ""
-    ) -> None:
+    def __init__(self, folder: Path, swarm: Engine, vault: VaultServer) -> None:
         self.folder = folder
         self.swarm = swarm
         self.vault = vault
@@ -70,7 +65,7 @@ class Lab:
         self.config = folder / "bridge.yaml"
         self.token_file = folder / "token"
         self.canaries: list[str] = []
-        self.docker_host = engine_host or swarm.host
+        self.docker_host = swarm.host
         self.vault_address = vault.address
         self._settings: Json = {}
         self._secrets: Json = {}

@@ -45,7 +45,6 @@ servers() {
 	engine
 	postgres
 	need openssl openssl
-	[ -z "${BRIDGE_TEST_FILTERED:-}" ] || need haproxy haproxy
 }
 
 browser() {

@@ -47,7 +47,7 @@ def missing(
         engine: Whether a private engine is needed, or one is there already.
         postgres: Whether a private PostgreSQL is needed.
         ssh: Whether an ssh server is needed, and its client.
-        haproxy: Whether a filtering proxy is needed.
+        haproxy: Whether HAProxy is needed.
         registry: Whether a registry is needed, and debootstrap for the base of an image.
         prometheus: Whether a private Prometheus is needed, and its checks.
     """

@@ -35,7 +35,6 @@ class BridgeStack:
     Args:
         lab: Its Vault speaks TLS, and tasks reach it at ``PrivateSwarm.ADDRESS``.
         bridge: The bridge's image.
-        haproxy: The proxy's image.
         ca: Certificate of the CA that issued Vault's.
         custody: Whether there are leased credentials, with a token role for their custody.
         init: Options with which ``init`` writes the configuration, the stack and what Vault grants;
@@ -54,7 +53,6 @@ class BridgeStack:
         swarm: Engine,
         *,
         bridge: str,
-        haproxy: str,
         ca: str,
         custody: bool = False,
         init: Sequence[str] | None = None,
@@ -62,7 +60,6 @@ class BridgeStack:
     ) -> None:
         self._lab, self._swarm = lab, swarm
         self.image = bridge
-        self._haproxy = haproxy
         self.name = lab.name("stack")
         self._folder = lab.folder / "stack"
         self._folder.mkdir()
@@ -92,7 +89,7 @@ class BridgeStack:
         names = ["--instance", lab.name("bridge"), "--docker-prefix", lab.name("vault_")]
         vault = ["--address", lab.vault_address, "--ca", str(self._folder / "ca.pem")]
         apply = ["--apply", "--docker-secrets", "--yes", "--admin-token-env", "ADMIN"]
-        apply += ["--docker-host", self._swarm.host, "--write-stack", "--mount", lab.mount]
+        apply += ["--docker-host", self._swarm.host, "--mount", lab.mount]
         bridge = [sys.executable, "-m", "bridge", "-c", str(config), "init"]
         result = subprocess.run(
             [*self._swarm.in_own_network(), *bridge, *names, *vault, *apply, *options],
@@ -156,7 +153,6 @@ class BridgeStack:
         (self._folder / "deployed.yml").write_text(text)
         environ = {
             "BRIDGE_IMAGE": self.image,
-            "HAPROXY_IMAGE": self._haproxy,
             "ENGINE_SOCKET": self._socket or self._swarm.host.removeprefix("unix://"),
         }
         files = ["-c", str(self._folder / "deployed.yml"), "-c", str(self._own_configs())]
@@ -185,7 +181,6 @@ class BridgeStack:
             text = text.replace(f"source: {name},", f"source: {ours},")
             text = text.replace(f"  {name}: {{external", f"  {ours}: {{external")
         shutil.copyfile(self._lab.write_config(), self._folder / "bridge.yaml")
-        shutil.copyfile(ROOT / "compose/haproxy.cfg", self._folder / "haproxy.cfg")
         return text
 
     def containers(self, service: str = "bridge") -> list[Json]:
@@ -250,7 +245,7 @@ class BridgeStack:
         return dict(entry)
 
     def logs(self) -> str:
-        """Return the logs of the bridges and the proxy."""
+        """Return the logs of the bridges and the guard."""
         return "".join(
             docker(self._engines[c["Id"]], "logs", c["Id"])
             for s in ("bridge", "proxy")

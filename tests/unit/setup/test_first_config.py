@@ -30,7 +30,6 @@ from bridge.setup.stack import (
     login_secret_names_by_purpose,
     stack_text,
 )
-from bridge.sidecar.guarding import stack_with_guard
 from bridge.sidecar.publishing import PORT
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
@@ -151,16 +150,9 @@ def test_the_usual_answers_are_the_documented_stack() -> None:
     assert stack_text(BASE) == documented_stack_text()
 
 
-@pytest.mark.parametrize("port", [None, 8443])
-def test_a_stack_that_moves_to_the_guard_equals_a_new_one(port: int | None) -> None:
-    moved = stack_with_guard(stack_text(BASE, port=port))
-    assert moved
-    assert yaml.safe_load(moved) == yaml.safe_load(stack_text(BASE, guard=True, port=port))
-
-
-def test_a_stack_with_the_guard_asks_for_haproxy_only_to_publish() -> None:
-    assert "haproxy" not in stack_text(BASE, guard=True).lower()
-    services = yaml.safe_load(stack_text(BASE, guard=True, port=8443))["services"]
+def test_a_stack_asks_for_haproxy_only_to_publish() -> None:
+    assert "haproxy" not in stack_text(BASE).lower()
+    services = yaml.safe_load(stack_text(BASE, port=8443))["services"]
     assert services["status"]["ports"] == [{"published": 8443, "target": PORT, "mode": "host"}]
 
 

@@ -7,7 +7,7 @@ import socket
 import stat
 import subprocess
 from importlib import import_module
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 import yaml
@@ -17,13 +17,12 @@ from bridge.cli import cli
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.model.swarm.service import GUARD_LABEL
-from bridge.report.policy.engine import haproxy_config
 from bridge.sidecar.checks import check_stack
 from bridge.sidecar.deployment import (
     CONFIG_PATH_IN_TASK,
     GENERATED_MARKER,
+    Deployment,
     config_content,
-    updated_haproxy_rules,
 )
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.progress import DeployFailed, roll_back_mismatched_service, why_not_converged
@@ -54,10 +53,10 @@ def test_page_token_is_private_and_created_once(tmp_path):
 
 def test_no_page_is_published_without_a_token(tmp_path):
     init(tmp_path)
-    result = init(tmp_path, "--existing", "--publish")
+    result = init(tmp_path, "--existing", "--publish", "--force")
     assert result.exit_code == 2
     assert "token_file" in result.output
-    assert not (tmp_path / "bridge.yml").exists()
+    assert "published" not in (tmp_path / "bridge.yml").read_text()
 
 
 @pytest.mark.parametrize(
@@ -96,12 +95,19 @@ def test_included_files_are_deployed(tmp_path):
     assert load(str(task), {}).desired == load(str(config), {}).desired
 
 
-def test_updated_rules_keep_the_operators_choices():
-    enabled = haproxy_config().replace("# http-request allow", "http-request allow", 1)
-    old = enabled.replace("    nbthread 1\n", "")
-    assert updated_haproxy_rules(old, haproxy_config()) == enabled != old
+def test_only_generated_rules_of_the_status_page_are_updated(tmp_path, monkeypatch):
+    init(tmp_path, "--publish")
+    monkeypatch.setenv("BRIDGE_IMAGE", "any")
+    monkeypatch.setattr("bridge.sidecar.deployment.export_stack_environment", lambda _: None)
+    launcher = Launcher(tmp_path / "bridge.yaml", tmp_path / "bridge.yml", "b", "any")
+    file = tmp_path / "status.cfg"
+    generated = file.read_text()
+    old = generated.replace("    nbthread 1\n", "")
     own = old.replace(GENERATED_MARKER, "")
-    assert updated_haproxy_rules(own, haproxy_config()) == own
+    for present, wanted in ((old, generated), (own, own)):
+        file.write_text(present)
+        deployment = Deployment(MagicMock(), launcher, str(launcher.config))
+        assert deployment.haproxy_rules == {"status": (file, present, wanted)}
 
 
 def service(update=None):

@@ -39,8 +39,7 @@ def test_writes_a_valid_configuration_and_prints_the_rest(config: Path) -> None:
     assert f"vault-bridge -c {config} policy | vault policy write swarm-bridge -" in result.stdout
     assert "token_no_default_policy=true token_type=service" in result.stdout
     assert "docker secret create vault_secret_id -" in result.stdout
-    assert "image: ${BRIDGE_IMAGE" in result.stdout
-    assert sorted(file.name for file in config.parent.iterdir()) == ["bridge.yaml"]
+    assert result.stdout.endswith("vault-bridge deploy\n")
 
 
 def test_existing_file_is_overwritten_only_with_force(config: Path) -> None:
@@ -48,7 +47,8 @@ def test_existing_file_is_overwritten_only_with_force(config: Path) -> None:
     before = config.read_text()
     assert _init(config, "--address", ADDRESS).exit_code == 0  # it is the same
     other = ("--address", "https://other:8200")
-    refused = _init(config, *other, "--write-stack")
+    config.with_suffix(".yml").unlink()
+    refused = _init(config, *other)
     assert refused.exit_code == 2
     assert "--force" in refused.output
     assert config.read_text() == before
@@ -74,11 +74,14 @@ def test_invalid_answer_is_named_and_nothing_is_written(config: Path) -> None:
     assert not config.exists()
 
 
-def test_write_stack_writes_the_stack_and_proxy_rules(config: Path) -> None:
-    result = _init(config, "--address", ADDRESS, "--ca", "/ca.pem", "--write-stack")
+@pytest.mark.parametrize("options", [(), ("--guard",), ("--write-stack",)])
+def test_every_stack_has_the_guard(config: Path, options: tuple[str, ...]) -> None:
+    result = _init(config, "--address", ADDRESS, "--ca", "/ca.pem", *options)
     assert result.exit_code == 0, result.output
+    names = sorted(file.name for file in config.parent.iterdir())
+    assert names == ["bridge.yaml", "bridge.yml", "vault-bridge"]
     assert config.with_name("bridge.yml").read_text() == documented_stack_text()
-    assert "frontend bridge" in config.with_name("haproxy.cfg").read_text()
+    assert _stack_of(config)["services"]["proxy"]["command"][0] == "guard"
     assert "image:" not in result.stdout
 
 
@@ -113,26 +116,12 @@ def test_missing_answers_are_prompted_on_a_terminal(
     assert "Address of Vault" not in result.stdout  # stdout may be redirected to a file
 
 
-@pytest.mark.parametrize(
-    ("options", "answer", "written"),
-    [((), "", "guard"), ((), "stack", None), (("--write-stack",), "stack", "haproxy")],
-)
-def test_the_guard_is_offered_first(
-    config: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    options: tuple[str, ...],
-    answer: str,
-    written: str | None,
-) -> None:
+def test_the_stack_is_offered_first(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (command, questions):
         monkeypatch.setattr(module, "on_terminal", lambda: True)
-    result = _init(config, *options, typed=f"{ADDRESS}\n\n{answer}\n\n\n")
+    result = _init(config, typed=f"{ADDRESS}\n\n\n\n\n")
     assert result.exit_code == 0, result.output
-    assert "(guard, stack, machine) [guard]" in result.stderr
-    assert config.with_suffix(".yml").exists() == bool(written)
-    assert config.with_name("haproxy.cfg").exists() == (written == "haproxy")
-    if written:
-        assert is_guarded(config.with_suffix(".yml").read_text()) == (written == "guard")
+    assert is_guarded(config.with_suffix(".yml").read_text())
 
 
 # --- an existing configuration --------------------------------------------------------------------
@@ -160,13 +149,13 @@ def written(config: Path) -> Path:
 
 
 def test_an_existing_configuration_stays_and_the_rest_is_added(written: Path) -> None:
-    result = _init(written, "--existing", "--write-stack")
+    result = _init(written, "--existing")
     assert result.exit_code == 0, result.output
     assert written.read_text() == WRITTEN
     assert 'path "secret/data/shop/db"' in result.stdout
     assert "docker secret create vault_ca FILE" in result.stdout
     names = sorted(file.name for file in written.parent.iterdir())
-    assert names == ["bridge.yaml", "bridge.yml", "haproxy.cfg", "vault-bridge"]
+    assert names == ["bridge.yaml", "bridge.yml", "vault-bridge"]
     assert "{source: vault_ca, target: vault_ca" in written.with_suffix(".yml").read_text()
 
 
@@ -176,8 +165,9 @@ def test_an_existing_stack_stays_too_unless_it_is_forced(written: Path) -> None:
     result = _init(written, "--existing", "--write-stack")
     assert result.exit_code == 0, result.output
     assert f"{stack}: already exists, and was left unchanged" in result.stderr
+    assert written.with_name("vault-bridge").exists()
+    assert "image: ${BRIDGE_IMAGE" in _init(written, "--existing", "--force").stdout
     assert stack.read_text() == "# mine\n"
-    assert written.with_name("haproxy.cfg").exists()
     assert _init(written, "--existing", "--write-stack", "--force").exit_code == 0
     assert "services:" in stack.read_text()
     assert written.read_text() == WRITTEN
@@ -223,17 +213,13 @@ def test_own_config_names_change_only_with_the_content(written: Path) -> None:
     assert first.exit_code == 0, first.output
     names = yaml.safe_load(first.stdout)
     assert names["version"] == yaml.safe_load(documented_stack_text())["version"]
-    assert list(names["configs"]) == ["bridge"]
-    written.with_name("haproxy.cfg").write_text("rules\n")
-    both = yaml.safe_load(_own(written).stdout)["configs"]
-    assert both["bridge"] == names["configs"]["bridge"]
+    written.with_name("haproxy.cfg").write_text("left over\n")
+    assert yaml.safe_load(_own(written).stdout) == names
     written.write_text(f"{WRITTEN}# a change\n")
     changed = yaml.safe_load(_own(written).stdout)["configs"]
-    assert changed["bridge"] != both["bridge"]
-    assert changed["proxy"] == both["proxy"]
-    files = {key: names["file"] for key, names in changed.items()}
-    assert files == {"bridge": f"./{written.name}", "proxy": "./haproxy.cfg"}
-    assert set(changed) <= set(yaml.safe_load(documented_stack_text())["configs"])
+    assert changed["bridge"]["name"] != names["configs"]["bridge"]["name"]
+    assert changed["bridge"]["file"] == f"./{written.name}"
+    assert changed.keys() == yaml.safe_load(documented_stack_text())["configs"].keys()
 
 
 def test_render_own_refuses_env_and_an_invalid_configuration(written: Path) -> None:
@@ -251,7 +237,7 @@ def test_each_secret_gets_an_alias_unless_it_is_named_like_a_version(config: Pat
     secrets = ("--secret", "db=shop/db@api", "--secret", "api_v2=shop/api", "--database", "dsn=app")
     result = _init(config, "--address", ADDRESS, *secrets)
     assert _aliases(config) == {"db": ["db"], "api_v2": [], "dsn": ["dsn"]}
-    assert f"vault-bridge -c {config} adopt" in result.stdout
+    assert "`vault-bridge adopt`" in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -293,29 +279,3 @@ def test_the_guard_has_the_bridges_image_and_configuration_and_no_secret(config:
         None,
     )
     assert list(stack["configs"]) == ["bridge"]
-    assert not config.with_name("haproxy.cfg").exists()
-
-
-def test_an_existing_stack_moves_to_the_guard_with_its_edits_and_stays_there(config: Path) -> None:
-    assert _init(config, "--address", ADDRESS, "--publish").exit_code == 0
-    file = config.with_suffix(".yml")
-    edited = file.read_text().replace("replicas: 2", "replicas: 3")
-    edited = edited.replace("    entrypoint:", "# mine\n\n    entrypoint:", 1)
-    file.write_text(edited)
-    before = _stack_of(config)
-    for _ in range(2):
-        assert _init(config, "--existing", "--guard").exit_code == 0
-        assert file.with_name("bridge.yml.old").read_text() == edited
-    after = _stack_of(config)
-    assert "entrypoint" not in after["services"].pop("proxy")
-    del before["services"]["proxy"], before["configs"]["proxy"]
-    assert after == before
-    assert _init(config, "--existing", "--publish", "--force").exit_code == 0
-    assert _stack_of(config)["services"]["proxy"]["command"][0] == "guard"
-
-
-def test_a_stack_of_another_layout_is_not_moved_to_the_guard(written: Path) -> None:
-    written.with_suffix(".yml").write_text("services: {bridge: {}, proxy: {}}\n")
-    result = _init(written, "--existing", "--guard")
-    assert (result.exit_code, "--force" in result.stderr) == (2, True)
-    assert _stack_of(written) == {"services": {"bridge": {}, "proxy": {}}}

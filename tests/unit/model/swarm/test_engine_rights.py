@@ -15,7 +15,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from bridge.model.versions.names import state_config_name
-from bridge.report.policy.engine import engine_calls_table, haproxy_config
+from bridge.report.policy.engine import engine_calls_table
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import FakeEngine
 
@@ -118,10 +118,7 @@ def test_similar_request_matches_no_right(request_: str) -> None:
     assert _granting(request_) == []
 
 
-def test_optional_rules_are_commented_out() -> None:
-    rules = [line.strip() for line in haproxy_config().splitlines() if "http-request allow" in line]
-    assert len(rules) == len(RIGHTS)
-    assert [rule.startswith("#") for rule in rules] == [right.optional for right in RIGHTS]
+def test_the_call_that_shows_the_join_tokens_is_optional() -> None:
     assert [right.optional for right in RIGHTS if right.path == "/swarm"] == [True]
 
 
@@ -142,6 +139,6 @@ def test_a_right_that_is_missing_is_named(tmp_path: Path) -> None:
             with pytest.raises(NotGranted) as raised:
                 CALLS[name](swarm)
             assert message in str(raised.value), name
-            assert "`vault-bridge policy --engine`" in str(raised.value)
+            assert "`vault-bridge policy --engine --json`" in str(raised.value)
             assert isinstance(raised.value, BridgeError)
     engine.close()
