@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.model.configuration.desired import Rollout
+from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from tests.docs.pages import blocks, instead, sections
 from tests.docs.stack_site import Site
@@ -25,7 +26,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "3f36f637"
+PREVIOUS = "e4295564"
 """The commit of the release that is upgraded."""
 
 _SECRETS = """\
@@ -117,8 +118,12 @@ def _image_in(commands: str) -> str:
     return image
 
 
-def _install_previous_release(site: Site) -> None:
-    """Follow that release's README, and set up a database with its script."""
+def _install_previous_release(site: Site, stack: str = "--guard") -> None:
+    """Follow that release's README, and set up a database with its script.
+
+    Args:
+        stack: The option of `init`. With `--write-stack`, HAProxy is before the engine.
+    """
     release = site.folder / "release"
     release.mkdir()
     parts = ("bridge", "image", "README.md")
@@ -132,7 +137,7 @@ def _install_previous_release(site: Site) -> None:
     site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
     init, _, deploy = installation.strip().rpartition("\n")
     install = f"sh {release}/image/install.sh {_image_in(readme)}"
-    init = instead(init, {"make install": install})
+    init = instead(init, {"make install": install, "--guard": stack})
     site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
     site.hurry()
 
@@ -398,6 +403,77 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         print(load.totals())
         assert len(load.users_seen()) == 3
         assert load.refusals() == load.others() == []
+        assert site.refusals() == []
+
+
+_HALF_WAY = f"""\
+{_CREATE} --name shop_worker --secret shop_db {IMAGE} sleep 1d
+{_CREATE} --name pair --secret db_password --replicas 2 --update-delay 50m {IMAGE} sleep 1d
+"""
+"""An update of `pair` replaces one task, and then waits."""
+
+
+def _leases(site: Site) -> dict[str, str]:
+    """Return when each lease of the database's role ends."""
+    folder = "database/creds/shop/"
+    names = site.vault.call("LIST", f"sys/leases/lookup/{folder}")["data"]["keys"]
+    leases = (site.vault.put("sys/leases/lookup", lease_id=folder + name) for name in names)
+    return {lease["data"]["id"]: lease["data"]["expire_time"] for lease in leases}
+
+
+def _all_tasks_of_users(site: Site) -> dict[str, str]:
+    """Return the state of each task outside the bridge's stack, so that a restart shows."""
+    ids = {site.swarm.service(name)["ID"] for name in ("shop_worker", "pair")}
+    tasks = (task for task in site.swarm.call("GET", "/tasks") if task["ServiceID"] in ids)
+    return {task["ID"]: task["Status"]["State"] for task in tasks}
+
+
+def _has_guard(site: Site) -> bool:
+    return GUARD_LABEL in site.swarm.service("bridge_proxy")["Spec"]["Labels"]
+
+
+@pytest.mark.parametrize("stack", ["--guard", "--write-stack"], ids=["guard", "haproxy"])
+def test_a_rollout_and_a_lease_go_on_without_a_restart(run_directory, clean, stack):
+    with ExitStack() as exit_stack:
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
+        site.add_haproxy()
+        _install_previous_release(site, stack)
+        site.sh(_HALF_WAY)
+        site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  timeout: 1h\n")
+        site.sh("vault-bridge deploy")
+        # The new release must renew this credential while the test runs.
+        site.sh("vault write database/roles/shop default_ttl=4m")
+        site.sh("vault-bridge rotate shop_db --wait=ended")
+        assert _has_guard(site) == (stack == "--guard")
+        new = _build_this_release(site)
+        site.sh("vault kv put secret/shop/db password=second")
+        eventually(lambda: sorted(site.swarm.read("pair", "db_password")) == ["first", "second"])
+        tasks, users, (lease,) = _all_tasks_of_users(site), _users(site), _leases(site)
+
+        files = site.sh("cat /etc/vault-bridge/bridge.y*")
+        site.sh(f"{_upgrade_command().strip()} --dry-run")
+        assert site.sh("cat /etc/vault-bridge/bridge.y*") == files
+        site.sh(_upgrade_command())
+        eventually(lambda: _running_images(site) == {new})
+        assert _has_guard(site)
+        end = _leases(site)[lease]
+        eventually(lambda: _leases(site)[lease] > end, seconds=300)
+        assert not _is_good(site, "db_password_v2")
+        assert _all_tasks_of_users(site) == tasks
+
+        # The folder is what is deployed, so a further deploy has nothing to change.
+        own = site.bridges(), _task_of(site, "bridge_proxy")
+        assert "`vault-bridge deploy` applies it" not in site.sh("vault-bridge check")
+        site.sh("rm -f /etc/vault-bridge/haproxy.cfg; vault-bridge deploy")
+        assert (site.bridges(), _task_of(site, "bridge_proxy")) == own
+
+        site.swarm.update_service("pair", lambda spec: spec["UpdateConfig"].update(Delay=0))
+        site.sh("vault-bridge wait secret/shop/db --version 2")
+        assert site.swarm.read("pair", "db_password") == ["second"] * 2
+        assert len(_all_tasks_of_users(site).keys() - tasks.keys()) == 1
+        assert (_users(site), list(_leases(site))) == (users, [lease])
+        login = json.loads(site.swarm.read("shop_worker", "shop_db")[0])
+        assert not clean.login_error(login["username"], login["password"], database="shop")
         assert site.refusals() == []
 
 
