@@ -108,7 +108,11 @@ def test_the_credential_goes_straight_into_docker_secrets(new: Lab) -> None:
     assert f"Vault: sys/policies/acl/{_name(lab)}-custody: written" in output
     custody: dict[str, Any] = lab.vault.get(f"auth/token/roles/{_name(lab)}")
     assert custody["orphan"]
-    assert sorted(file.name for file in _config(lab).parent.iterdir()) == ["bridge.yaml"]
+    assert sorted(file.name for file in _config(lab).parent.iterdir()) == [
+        "bridge.yaml",
+        "bridge.yml",
+        "vault-bridge",
+    ]
     assert ": written" not in _init(lab, *options)
     assert len(_secret_ids(lab)) == 1
 
