@@ -62,7 +62,7 @@ class LeaderLease:
     """The lease of one instance, as one bridge sees it.
 
     Args:
-        configuration: Digest of this bridge's configuration, see ``Desired.digest``.
+        configuration: Digest of this bridge's configuration, see ``Desired.digest_for_peers``.
         ttl: Seconds, the same for all bridges of an instance.
         clock: Monotonic seconds that also pass while the process is stopped.
 

@@ -62,7 +62,7 @@ class Wiring:
         self.lease = LeaderLease(
             self._lease_connection,
             instance=desired.instance,
-            configuration=desired.digest,
+            configuration=desired.digest_for_peers,
             ttl=ttl,
             clock=clock.boot,
         )

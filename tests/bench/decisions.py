@@ -27,7 +27,7 @@ import gc, sys, time
 from dataclasses import replace
 from bridge.cli import GC_THRESHOLDS
 from bridge.decide.cycle import decide
-from bridge.decide.remember import remember
+from bridge.decide.next_cycle.remember import next_memory
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from tests.bench.large import Size, swarm_of
@@ -41,7 +41,7 @@ for _ in sys.stdin:
     began = time.process_time()
     decide(desired, fresh, Memory(), now)
     decided = time.process_time()
-    remember(desired, Memory(), fresh, (), now)
+    next_memory(desired, Memory(), fresh, (), now)
     print(decided - began, time.process_time() - decided, flush=True)
 """
 

@@ -105,10 +105,10 @@ def test_plan_imports_the_sdks(config: str) -> None:
 _CONFIGURE_SINKS = """\
 import sys
 from bridge.config import load
-from bridge.publish.sinks import outlets
+from bridge.publish.sinks import create_sinks
 from bridge.health.heartbeat import Heartbeat
-for outlet in outlets(Heartbeat(), None):
-    outlet.configure(load(sys.argv[1], {}))
+for sink in create_sinks(Heartbeat(), None):
+    sink.configure(load(sys.argv[1], {}))
 print(*sorted({name.partition(".")[0] for name in sys.modules}))
 """
 

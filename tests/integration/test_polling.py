@@ -83,9 +83,9 @@ def test_check_gives_the_daily_load_and_tries_the_trigger(lab):
         return matching["message"]
 
     _paths(lab, 4)
-    lab.settings(poll={})
+    lab.settings(poll={"at_rest": "1s"})
     assert "every 2s. That makes 172,800 requests and about 691.2 MB" in finding("poll.interval")
-    lab.settings(poll={"trigger": {"mount": lab.mount, "path": "trigger"}})
+    lab.settings(poll={"at_rest": "1s", "trigger": {"mount": lab.mount, "path": "trigger"}})
     assert "259,200 requests" in finding("poll.interval")
     lab.settings(poll={"trigger": {"mount": "none", "path": "trigger"}})
     assert "nothing is mounted at none/" in finding("poll.trigger", code=3)

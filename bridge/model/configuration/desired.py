@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from typing import Any
@@ -584,6 +584,11 @@ class Desired:
         """A fingerprint of all that decides a plan. No secret value enters it."""
         text = json.dumps(self, default=_values_as_json, sort_keys=True)
         return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+    @property
+    def digest_for_peers(self) -> str:
+        """The digest that is compared with the leader's. One Vault may have several addresses."""
+        return replace(self, vault_address="").digest
 
 
 def _values_as_json(value: Any) -> list[object]:

@@ -79,7 +79,7 @@ class LeaderLeaseHolder:
         host: The name of its machine or container, for display.
         process: Its process identity, by which a bridge on the same kernel can check whether it is
             still running; see ``leader``.
-        configuration: The fingerprint of its configuration (``Desired.digest``).
+        configuration: The fingerprint of its configuration (``Desired.digest_for_peers``).
         at: When it last renewed the lease, RFC 3339, by its own clock; for display only.
         container: The id of its container; empty outside a container.
         seen: The errors that it has seen in Vault, by secret name. Each says why the secret's
@@ -154,7 +154,7 @@ class LeaderLeaseHolder:
 
     def has_configuration(self, desired: Desired) -> bool:
         """Return whether the leader runs with exactly this configuration."""
-        return self.configuration == desired.digest
+        return self.configuration == desired.digest_for_peers
 
 
 def _read_why_credentials_are_unchecked(raw: object) -> dict[str, WhyCredentialIsUnchecked]:

@@ -51,7 +51,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
         created=status.created or _version_creation_time(status),
         state=state,
         reason=reason,
-        overdue=status.overdue,
+        overdue=_is_overdue(status),
         overdue_at=status.overdue_at,
         expires=status.expires,
         summary=status.summary,
@@ -151,6 +151,12 @@ def _has_current_version_failed(status: SecretStatus) -> bool:
     if status.seen and not status.rotate_on:
         return status.seen in status.failed  # by date too: a deleted path counts from 1 again
     return any(version.version == status.vault_version for version in status.failed)
+
+
+def _is_overdue(status: SecretStatus) -> bool | None:
+    if status.overdue is None and status.reason in (Reason.OVERDUE, Reason.UP_TO_DATE):
+        return status.reason == Reason.OVERDUE  # the first stored format has only the reason
+    return status.overdue
 
 
 def _version_creation_time(status: SecretStatus) -> str | None:

@@ -83,5 +83,7 @@ def test_new_kinds_section_is_validated(lab: Lab, plain: str) -> None:
 
 
 def test_unregistered_kind_is_refused(lab: Lab) -> None:
-    with pytest.raises(ConfigError, match="exactly one of `kv`, `database`, `static` is needed"):
+    with pytest.raises(
+        ConfigError, match="exactly one of `kv`, `database`, `static`, `leased` or `pki` is"
+    ):
         load(_configure(lab, "kv"), {})
