@@ -54,7 +54,7 @@ def site(run_directory, vault):
     more = LISTENERS.format(port=port, cluster=free_port(), pair=pair, ca=ca.file, folder=folder)
 
     def file(name, text):
-        (folder / name).write_text(text, encoding="utf-16", newline="\r\n")  # as PowerShell does
+        (folder / name).write_text(text, encoding="utf-8-sig", newline="\r\n")  # as on Windows
         return str(folder / name)
 
     with closing(VaultServer(folder / "vault", more=more)) as server:

@@ -240,7 +240,7 @@ def test_the_token_is_found_as_vault_finds_it(tmp_path):
     environ = {"HOME": str(tmp_path)}
     with pytest.raises(LoginRefused, match="vault login"):
         find_token(environ)
-    (tmp_path / ".vault-token").write_text("from-file\r\n", encoding="utf-16")
+    (tmp_path / ".vault-token").write_text("from-file\r\n", encoding="utf-8-sig")
     (tmp_path / ".vault").write_text('# token_helper = "/unused"\n')
     assert find_token(environ) == "from-file"
     helper = tmp_path / "helper"

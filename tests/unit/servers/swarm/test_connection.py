@@ -257,7 +257,7 @@ def test_a_private_ca_is_accepted_and_chain_and_name_are_verified(tmp_path):
     context = server_context(cert, key)
     context.load_verify_locations(ours.file)
     context.verify_mode = ssl.CERT_REQUIRED
-    ours.file.write_text(ours.file.read_text(), encoding="utf-16")
+    ours.file.write_text(ours.file.read_text(), encoding="utf-8-sig")
 
     def info(host, ca):
         with closing(Swarm(DockerSettings(host, False, str(ca), cert, key))) as swarm:

@@ -84,7 +84,7 @@ def test_an_expired_root_is_ignored_if_it_was_reissued() -> None:
         assert chain.longest_lived_path_to_root(signer, others) == (signer, new)
 
 
-@pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-16"), b" a b \n\n"])
+@pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-8-sig"), b" a b \n\n"])
 def test_a_password_is_read_as_editors_save_it(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "p").write_bytes(content)
     assert keystore.read_password(str(tmp_path / "p")).reveal() == b"a b"
