@@ -1,7 +1,9 @@
 """Builds plain data from libyaml's events, within limits on size and depth.
 
-PyYAML's loaders keep the last of two equal keys silently, drop the line numbers, and have no
-limits. Their tree of nodes also takes several times the memory of the data.
+PyYAML parses the text, and resolves and converts each scalar. Its loaders will not do for the rest.
+They keep the last of two equal keys silently, have no limits, and refuse an anchor's name that is
+given again. In 6.0.4, the last mapping in ``<<: [*a, *b]`` wins instead of the first. Their tree of
+nodes alone takes as long as all of this module, and 45 MiB for 10,000 secrets.
 """
 
 from __future__ import annotations

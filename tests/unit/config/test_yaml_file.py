@@ -123,6 +123,30 @@ def test_anchors_and_merge_keys(text):
     assert (source.problems, source.data) == ([], yaml.safe_load(text))
 
 
+def test_the_first_mapping_of_a_merge_wins():
+    """PyYAML 6.0.4 takes the last, unless the key has only one letter."""
+    source = parse_yaml_text("f", "a: &a {path: 1}\nb: &b {path: 2}\nc: {<<: [*a, *b]}")
+    assert source.data["c"] == {"path": 1}
+
+
+def test_an_alias_means_the_latest_anchor_of_its_name():
+    source = parse_yaml_text("f", "a: [&x 1, *x, &x 2, *x]")
+    assert source.data == {"a": [1, 1, 2, 2]}
+
+
+def test_a_stack_keeps_the_text_of_its_scalars():
+    words = ["no", "1:30", "2024-01-02", "0400", "1.10", "=", "<<"]
+    source = parse_yaml_text("f", f"on: !override [{', '.join(words)}, ~]", as_text=True)
+    assert source.data == {"on": [*words, None]}
+
+
+@pytest.mark.parametrize("doubled", ["[*a{0}, *a{0}]", "{{k: {{<<: *a{0}}}, j: {{<<: *a{0}}}}}"])
+def test_a_file_that_expands_without_end_is_refused(doubled):
+    lines = [f"a{number + 1}: &a{number + 1} {doubled.format(number)}" for number in range(50)]
+    with pytest.raises(ConfigError, match="exceeds the limit of 500,000 values"):
+        parse_yaml_text("f", "\n".join(["a0: &a0 {k: v}", *lines]))
+
+
 def test_an_alias_is_a_copy_with_the_lines_of_its_anchor():
     source = parse_yaml_text("f", "a: &a\n  k: [1]\n  j: 1\nb: &b\n  j: 2\n  <<: *a\nc: *b\n---\n")
     assert source.data["c"]["k"] is not source.data["a"]["k"]
