@@ -226,13 +226,13 @@ def _read_running_stack(options: Options, name: str) -> Stack:
 def read_stack(files: Sequence[str], name: str) -> Stack:
     """Read and merge the files of a stack; ``-`` means stdin. Raises ``ConfigError``."""
     from bridge.config.yaml_file import parse_yaml_text
-    from bridge.runtime.text_files import read_text
+    from bridge.runtime.text_files import decode, read_bytes
     from bridge.setup.stack_file import Stack
 
     stack = Stack()
     for file in files:
         with unreadable_as_usage_error(file):
-            text = read_text(sys.stdin.buffer if file == "-" else file)
+            text = decode(read_bytes(sys.stdin.buffer if file == "-" else file))
         source = parse_yaml_text(file, text, as_text=True)
         if source.problems:
             raise ConfigError(tuple(source.problems))

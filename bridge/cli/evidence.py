@@ -18,7 +18,7 @@ from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import print_csv, say
 from bridge.cli.shared import Options, command, parse_time_option, print_json
 from bridge.errors import BridgeError, ConfigError, Exit, SwarmError, VaultRefused, VaultUnreachable
-from bridge.runtime.text_files import read_lines, read_text
+from bridge.runtime.text_files import read_json_lines, read_text
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -303,10 +303,10 @@ def _read_log_lines(files: tuple[str, ...]) -> Iterator[EvidenceLine]:
     for name in files:
         try:
             if name == "-":
-                yield from lines_of("stdin", read_lines(sys.stdin.buffer, errors="replace"))
+                yield from lines_of("stdin", read_json_lines(sys.stdin.buffer))
                 continue
             with open_log(Path(name)) as stream:
-                yield from lines_of(name, read_lines(stream, errors="replace"))
+                yield from lines_of(name, read_json_lines(stream))
         except OSError as error:
             raise _unreadable_file_error(name, error) from None
 

@@ -158,10 +158,10 @@ class Options:
         the running bridge may have rejected, do not matter here.
         """
         from bridge.keys.instance_name import instance_name
-        from bridge.runtime.text_files import read_lines
+        from bridge.runtime.text_files import decode, read_bytes
 
         try:
-            name = instance_name(read_lines(self.config))
+            name = instance_name(decode(read_bytes(self.config)).split("\n"))
         except (OSError, ValueError):
             name = None
         return name or self.load().desired.instance

@@ -154,11 +154,11 @@ def _gc_paused_for_imports() -> Iterator[None]:
 def _read_plan_file(file: Path) -> PlanFile:
     """Read a plan file. Raises ``click.UsageError`` if it is unreadable or invalid."""
     from bridge.model.cycle.plan_file import PlanFile
-    from bridge.runtime.text_files import MIB, read_text
+    from bridge.runtime.text_files import MIB, decode, read_bytes
 
     try:
         return PlanFile.read(
-            read_text(sys.stdin.buffer if file == STDIO else file, limit=256 * MIB)
+            decode(read_bytes(sys.stdin.buffer if file == STDIO else file, limit=256 * MIB))
         )
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error

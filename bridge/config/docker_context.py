@@ -9,7 +9,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.runtime.text_files import read_text
+from bridge.runtime.text_files import decode, read_bytes
 
 _TLS_FILES = {"ca_file": "ca.pem", "cert_file": "cert.pem", "key_file": "key.pem"}
 
@@ -36,7 +36,7 @@ def docker_settings_from_environment(environ: Mapping[str, str]) -> tuple[dict[s
         return {}, ""
     origin, key = f"Docker context {name}", sha256(os.fsencode(name)).hexdigest()
     try:
-        meta = json.loads(read_text(folder / "contexts/meta" / key / "meta.json"))
+        meta = json.loads(read_bytes(folder / "contexts/meta" / key / "meta.json"))
         host = str(meta["Endpoints"]["docker"]["Host"])
     except (OSError, ValueError, LookupError, TypeError):
         raise _context_error(origin, f"it is missing or unreadable in {folder}") from None
@@ -52,7 +52,9 @@ def _with_scheme(host: str) -> str:
 
 def _current_context(config: Path) -> str:
     try:
-        return str(json.loads(read_text(config).strip() or "{}").get("currentContext") or "")
+        return str(
+            json.loads(decode(read_bytes(config)).strip() or "{}").get("currentContext") or ""
+        )
     except (FileNotFoundError, NotADirectoryError, PermissionError):
         return ""  # as for `docker`; a service's user often has no home
     except (OSError, ValueError, AttributeError):

@@ -15,7 +15,7 @@ import yaml
 
 from bridge.config.yaml_parser import BRACES_HINT, TOO_DEEP, Key, Parser, YamlRefused
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.runtime.text_files import NotText, read_text
+from bridge.runtime.text_files import NotText, decode, read_bytes
 
 
 @dataclass(slots=True, kw_only=True)
@@ -99,7 +99,7 @@ def read(file: str) -> YamlDocument:
         ConfigError: The file cannot be read or is not YAML. Other errors are in ``problems``.
     """
     try:
-        text = read_text(file)
+        text = decode(read_bytes(file))
     except OSError as error:
         hint = "" if isinstance(error, NotText) else ": name the file with -c or $BRIDGE_CONFIG"
         problem = ConfigProblem(file, 0, "", f"cannot be read ({error.strerror}){hint}")

@@ -13,7 +13,7 @@ from typing import Generic, TypeVar
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime.logs import Log
-from bridge.runtime.text_files import path_loadable_by_openssl, read_text
+from bridge.runtime.text_files import read_text
 
 _T = TypeVar("_T")
 
@@ -73,11 +73,7 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(
-            path_loadable_by_openssl(cert_file),
-            path_loadable_by_openssl(key_file),
-            password=_reject_encrypted_key,
-        )
+        context.load_cert_chain(cert_file, key_file, password=_reject_encrypted_key)
     except FileNotFoundError:
         missing = next(
             (name for name in (cert_file, key_file) if not Path(name).exists()), cert_file
@@ -95,7 +91,8 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
 
 
 _TLS_HINT = (
-    "see `http.cert_file` and `http.key_file`: PEM files of one pair, the key without a password"
+    "see `http.cert_file` and `http.key_file`: PEM files of one pair in UTF-8, the key without a"
+    " password"
 )
 
 

@@ -1,23 +1,20 @@
-"""Reads users' text files as editors and shells save them.
+"""Reads users' files within a size limit.
 
-A file is UTF-8, UTF-16 or UTF-32, with or without a byte order mark, with any line endings. Every
-failure is an ``OSError`` whose ``strerror`` gives the cause and quotes nothing of the content.
+Every failure is an ``OSError`` whose ``strerror`` gives the cause and quotes no content.
 """
 
 from __future__ import annotations
 
-import codecs
 import errno
 import io
+import json
 import os
-import threading
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 MIB = 1024 * 1024
 MAX_FILE_BYTES = 16 * MIB
-_CHUNK_BYTES = 64 * 1024
 
 File = str | os.PathLike[str] | IO[bytes]
 """A path, or a buffered binary stream such as ``sys.stdin.buffer``."""
@@ -27,117 +24,59 @@ class NotText(OSError):
     """The file was opened, but it is too large or not in a supported encoding."""
 
 
-def read_text(file: File, *, limit: int = MAX_FILE_BYTES) -> str:
-    """Return a file's text, with LF line endings and no byte order mark. Raises ``OSError``."""
-    return decode(read_bytes(file, limit=limit))
-
-
 def read_bytes(file: File, *, limit: int = MAX_FILE_BYTES) -> bytes:
-    """Return a file unchanged, for content whose exact bytes matter. Raises ``OSError``."""
+    """Return a file unchanged. Raises ``OSError``."""
+    if isinstance(file, str | os.PathLike):
+        try:
+            with Path(file).open("rb") as stream:
+                return read_bytes(stream, limit=limit)
+        except ValueError:
+            raise OSError(errno.EINVAL, "it is not a valid file name") from None
     content = bytearray()
-    for chunk in _read_chunks(file):
+    while chunk := file.read(64 * 1024):  # one read up to the limit would allocate that much
         content += chunk
         if len(content) > limit:
             raise NotText(errno.EFBIG, f"it is larger than the limit of {limit / MIB:g} MiB")
     return bytes(content)
 
 
-def decode(content: bytes, *, errors: str = "strict") -> str:
-    """Decode a file's content as ``read_text`` does. Raises ``NotText``."""
-    return "".join(_decode_chunks(iter((content,)), errors))
+def read_text(file: File, *, limit: int = MAX_FILE_BYTES) -> str:
+    """Return the text of a file in UTF-8, such as a token. Raises ``OSError``."""
+    return decode(read_bytes(file, limit=limit), "utf-8-sig")
 
 
-def read_lines(file: File, *, errors: str = "strict", limit: int = MAX_FILE_BYTES) -> Iterator[str]:
-    """Yield the lines of a file of any size, each with its LF if it has one. Raises ``OSError``.
+def decode(content: bytes, encoding: str | None = None) -> str:
+    """Return text with LF line endings and no byte order mark. Raises ``NotText``.
 
     Args:
-        errors: As for ``bytes.decode``.
-        limit: The maximum number of characters in one line.
+        encoding: None for YAML and JSON, which may be UTF-8, UTF-16 or UTF-32. Both formats tell
+            these apart by the same rule.
     """
-    rest = ""
-    for text in _decode_chunks(_read_chunks(file), errors):
-        first, *others = text.split("\n")
-        rest += first
-        if len(rest) > limit:
-            raise NotText(errno.EFBIG, f"a line is longer than the limit of {limit / MIB:g} MiB")
-        for other in others:
-            yield rest + "\n"
-            rest = other
-    if rest:
-        yield rest
-
-
-def _read_chunks(file: File) -> Iterator[bytes]:
-    if not isinstance(file, str | os.PathLike):
-        yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
-        return
+    stream = io.TextIOWrapper(io.BytesIO(content), encoding or json.detect_encoding(content))
     try:
-        stream = Path(file).open("rb")  # noqa: SIM115 - closed below
-    except ValueError:
-        raise OSError(errno.EINVAL, "it is not a valid file name") from None
-    with stream:
-        yield from _read_chunks(stream)
-
-
-def _decode_chunks(chunks: Iterator[bytes], errors: str) -> Iterator[str]:
-    chunk = next(chunks, b"")
-    encoding = _detect_encoding(chunk)
-    decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(errors), True)
-    line = 1
-    try:
-        text = decoder.decode(chunk).lstrip("\ufeff")
-        yield text
-        line += text.count("\n")
-        for chunk in chunks:
-            text = decoder.decode(chunk)
-            yield text
-            line += text.count("\n")
-        yield decoder.decode(b"", final=True)
+        text = stream.read()
     except UnicodeDecodeError as error:
-        line += error.object[: error.start].decode(encoding, "replace").count("\n")
+        line = error.object.count(b"\n", 0, error.start) + 1
     else:
-        return
+        # UTF-16 without a byte order mark is valid UTF-8, but would make a wrong credential.
+        if "\0" not in text:
+            return text.lstrip("\ufeff")
+        line = text.count("\n", 0, text.index("\0")) + 1
     # Raised out here, because the UnicodeDecodeError holds the file's bytes.
-    raise NotText(errno.EILSEQ, f"line {line} is not text in UTF-8 or UTF-16; save it as UTF-8")
+    raise NotText(errno.EILSEQ, f"line {line} is not text in UTF-8; save the file as UTF-8")
 
 
-def _detect_encoding(head: bytes) -> str:
-    """Detect the encoding by a byte order mark, or the zero bytes of a first ASCII character."""
-    for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be"):
-        first = head[:4].decode(name, "replace")[:1]
-        if first == "\ufeff" or "\t" <= first <= "~":
-            return name
-    return "utf-8"
+def read_json_lines(stream: Any) -> Iterator[str]:
+    """Yield the lines of a binary stream of any size, and close it. Raises ``OSError``.
 
-
-_RAM_DIRECTORY = "/dev/shm"  # noqa: S108 - files there get no name; some Pythons lack `os.memfd_create`
-_pem_copies: dict[str, int] = {}
-_pem_lock = threading.Lock()
-
-
-def path_loadable_by_openssl(path: str) -> str:
-    """Return a path from which OpenSSL can load a PEM file, whatever its encoding.
-
-    That is ``path`` itself for plain UTF-8, and for a folder or an unreadable file, which the TLS
-    library reports. Otherwise it names a copy in this process's memory, so no key reaches a disk.
-    Each call brings the copy up to date.
+    Damaged bytes become U+FFFD, so that the other lines can still be read.
     """
-    try:
-        if not Path(path).is_file():  # reading a pipe would empty it
-            return path
-        content = read_bytes(path)
-        plain = decode(content).encode()
-    except OSError:
-        return path
-    if plain == content.replace(b"\r\n", b"\n") or not os.access(_RAM_DIRECTORY, os.W_OK):
-        return path
-    from tempfile import TemporaryFile  # noqa: PLC0415 - rarely needed, and slow to import
-
-    with _pem_lock, TemporaryFile(dir=_RAM_DIRECTORY) as copy:
-        copy.write(plain)
-        copy.flush()
-        if path in _pem_copies:
-            os.dup2(copy.fileno(), _pem_copies[path], inheritable=False)
-        else:
-            _pem_copies[path] = os.dup(copy.fileno())
-        return f"/proc/self/fd/{_pem_copies[path]}"
+    if stream.closed:
+        return  # stdin was named twice
+    buffered = io.BufferedReader(stream)
+    with io.TextIOWrapper(buffered, json.detect_encoding(buffered.peek(4)), "replace") as text:
+        while line := text.readline(MAX_FILE_BYTES + 1):
+            if len(line) > MAX_FILE_BYTES:
+                message = f"a line is longer than the limit of {MAX_FILE_BYTES // MIB} MiB"
+                raise NotText(errno.EFBIG, message)
+            yield line

@@ -14,8 +14,6 @@ from typing import Any, NoReturn
 from requests.adapters import HTTPAdapter
 from requests.utils import DEFAULT_CA_BUNDLE_PATH
 
-from bridge.runtime.text_files import path_loadable_by_openssl
-
 
 class UnusablePem(OSError):
     """A CA, certificate or key cannot be loaded; ``strerror`` names the file and the cause."""
@@ -39,16 +37,12 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
         elif Path(ca_file).is_dir():
             for file in filter(Path.is_file, Path(ca_file).rglob("*")):
                 with suppress(OSError):  # not every file there is a certificate
-                    context.load_verify_locations(path_loadable_by_openssl(str(file)))
+                    context.load_verify_locations(file)
         else:
-            context.load_verify_locations(path_loadable_by_openssl(ca_file))
+            context.load_verify_locations(ca_file)
     if cert_file:
         with _translating_pem_errors(f"{cert_file} with the key {key_file or cert_file}"):
-            context.load_cert_chain(
-                path_loadable_by_openssl(cert_file),
-                path_loadable_by_openssl(key_file) or None,
-                _refuse_encrypted_key,
-            )
+            context.load_cert_chain(cert_file, key_file or None, _refuse_encrypted_key)
     return context
 
 
@@ -58,7 +52,9 @@ def _translating_pem_errors(files: str) -> Iterator[None]:
         yield
     except OSError as error:
         cause = tls_failure_reason(error) or error.strerror
-        raise UnusablePem(errno.EINVAL, f"{files} cannot be loaded as PEM: {cause}") from None
+        raise UnusablePem(
+            errno.EINVAL, f"{files} cannot be loaded as PEM in UTF-8: {cause}"
+        ) from None
 
 
 def _refuse_encrypted_key() -> NoReturn:
@@ -128,7 +124,7 @@ def tls_hint(reason: str, section: str) -> str:
 
 
 _HINTS = {
-    TlsProblem.UNUSABLE_FILE: "correct that file, or its name under `{0}`",
+    TlsProblem.UNUSABLE_FILE: "save that file as PEM in UTF-8, or correct its name under `{0}`",
     TlsProblem.WRONG_NAME: "connect by a name that the server's certificate lists",
     TlsProblem.WRONG_DATE: "renew the server's certificate or CA, or correct this clock",
     TlsProblem.UNTRUSTED: "`{0}.ca_file` must hold the CA that issued the server's certificate",

@@ -16,7 +16,7 @@ Files = tuple[bytes, ...]
 
 def decode_and_strip(content: bytes) -> str:
     """Return a file's text without surrounding whitespace."""
-    return decode(content).strip()
+    return decode(content, "utf-8-sig").strip()
 
 
 class LoginCredential:

@@ -16,7 +16,7 @@ from pathlib import Path
 from bridge.errors import PARSE_ERRORS
 from bridge.model.configuration.auth import Auth
 from bridge.model.text.times import timestamp
-from bridge.runtime.text_files import decode, read_bytes
+from bridge.runtime.text_files import read_text
 
 SHORT_LIFETIME = 7 * 86400.0
 """Seconds; a credential with a shorter lifetime would be about to expire all its life."""
@@ -106,7 +106,7 @@ def read_certificate_end(file: str, name: str = "client certificate") -> LoginEn
     from cryptography import x509  # noqa: PLC0415 - slow import
 
     try:
-        chain = x509.load_pem_x509_certificates(decode(read_bytes(file)).encode())
+        chain = x509.load_pem_x509_certificates(read_text(file).encode())
         first = min(chain, key=lambda certificate: certificate.not_valid_after_utc)
     except (OSError, ValueError, x509.InvalidVersion):
         return None  # the login says what is wrong with the file
@@ -120,7 +120,7 @@ def read_certificate_end(file: str, name: str = "client certificate") -> LoginEn
 def _read_jwt_end(file: str) -> LoginEnd | None:
     # Vault checks the signature. A wrong claim can only cause a wrong warning.
     try:
-        _, payload, _ = decode(read_bytes(file)).strip().split(".")
+        _, payload, _ = read_text(file).strip().split(".")
         claims = json.loads(base64.urlsafe_b64decode(payload + "=="))
         at = float(claims["exp"])
         issued = float(claims.get("iat") or claims.get("nbf") or Path(file).stat().st_mtime)

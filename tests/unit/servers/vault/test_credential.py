@@ -102,6 +102,20 @@ def test_a_malformed_token_is_reported_without_quoting_it(
     assert _CANARY not in str(refusal)
 
 
+@pytest.mark.parametrize("method", ["token", "jwt", "approle", "wrapped"])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le"])
+def test_another_encoding_is_reported_and_nothing_is_sent(files, method, encoding):
+    """A wrong secret id would count towards Vault's lockout of the role."""
+    role_id = [b"role-id"] if method in {"approle", "wrapped"} else []
+    files.write(*role_id, f"{_CANARY}\r\n".encode(encoding))
+    credential = files.credential(method)
+    assert not credential.read()
+    refusal = str(credential.unreadable_file_error())
+    assert str(files.names[len(role_id)]) in refusal
+    assert "save the file as UTF-8" in refusal
+    assert _CANARY not in refusal
+
+
 def test_a_method_without_files_is_not_unreadable():
     class WithoutFiles(CertLogin):
         files = ()
