@@ -103,10 +103,10 @@ def has_guard(stack_file: Path) -> bool:
 
 
 def _file_text_or_empty(file: Path) -> str:
-    from bridge.runtime.text_files import read_text
+    from bridge.runtime.text_files import decode, read_bytes
 
     with suppress(OSError, ValueError):
-        return read_text(file).replace("\r\n", "\n")
+        return decode(read_bytes(file))
     return ""
 
 
