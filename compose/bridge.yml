@@ -3,7 +3,6 @@
 # plain `docker stack deploy`, set these variables:
 #
 #   BRIDGE_IMAGE    the bridge's image, by digest:  registry.example.net/vault-swarm-bridge@sha256:...
-#   HAPROXY_IMAGE   an image of HAProxy 2.6 or newer, by digest
 #   CONFIG_VERSION  a new value after each change to a config file, since Docker configs are immutable
 #   ENGINE_SOCKET   the path of Docker's socket on the managers, if it is not /var/run/docker.sock
 version: "3.9"   # needed for `pids` limits; Docker 20.10 and newer accept it
@@ -64,36 +63,39 @@ services:
         limits: {cpus: "1.0", memory: 256M, pids: 128}   # see docs/reference/sizing.md
         reservations: {memory: 96M}
 
-  proxy:
+  proxy:                    # the guard: docs/explanation/guard.md
     <<: *service
-    image: ${HAPROXY_IMAGE:?name the image by its digest}
+    image: ${BRIDGE_IMAGE:?name the image by its digest}
     # Root can open Docker's socket whichever group owns it, and has no capabilities here.
-    # The group is the bridge's, so that the bridge can connect to the proxy's socket.
+    # The group is the bridge's, so that the bridge can connect to the guard's socket.
     user: "0:65532"
-    entrypoint: [haproxy, -db, -f, /etc/haproxy.cfg]   # -db keeps HAProxy in the foreground
-    configs:
-      - {source: proxy, target: /etc/haproxy.cfg, mode: 0444}   # from `vault-bridge policy --engine`
+    command: [guard, --listen, "unix:///run/engine/engine.sock",
+              --engine, "unix:///var/run/docker.sock", --handover, 10s]
+    environment:
+      BRIDGE_HOST: "{{.Node.Hostname}}/{{.Task.Name}}"
+    configs:                # shared with the bridge, so that one deploy updates both services
+      - {source: bridge, target: /etc/vault-bridge/bridge.yaml, mode: 0444}
     volumes:
       - {type: bind, source: "${ENGINE_SOCKET:-/var/run/docker.sock}", target: /var/run/docker.sock}
       - {type: volume, source: engine, target: /run/engine}
     networks: [nowhere]     # it uses only Unix sockets
-    stop_grace_period: 5s   # if a request is cut off, the bridge reads the state again
+    healthcheck: {disable: true}   # the image's health check is for the bridge only
+    stop_grace_period: 15s  # it serves until the new task takes over, at most for `--handover`
     deploy:
       mode: global          # one on each manager, so that its traffic stays on the node
+      labels: {vault-bridge-guard: "true"}   # stops the bridge from updating this service
       endpoint_mode: dnsrr
       placement: {constraints: [node.role == manager]}
-      restart_policy: {condition: any, delay: 1s}      # while it is down, the bridge logs that and waits
-      update_config: {failure_action: rollback, monitor: 10s}
+      restart_policy: {condition: any, delay: 1s}      # while it is down, the bridge waits
+      update_config: {order: start-first, parallelism: 0, failure_action: rollback, monitor: 10s}
+      rollback_config: {order: start-first, parallelism: 0}
       resources:
-        limits: {cpus: "0.5", memory: 64M, pids: 64}
+        limits: {cpus: "1.0", memory: 256M, pids: 128}
 
 configs:
   bridge:
     file: ./bridge.yaml
     name: vault-bridge_config_${CONFIG_VERSION:-1}      # changed content needs a new name
-  proxy:
-    file: ./haproxy.cfg
-    name: vault-bridge_proxy_${CONFIG_VERSION:-1}
 
 secrets:                    # create these with `docker secret create`; add `name:` to use other names
   vault_role_id: {external: true}

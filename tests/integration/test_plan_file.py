@@ -62,8 +62,8 @@ def test_unplanned_change_waits_for_another_plan(lab: Lab) -> None:
     lab.secret("other", {"api": {}})
     lab.rotate("db")
     file = lab.folder / "plan.json"
-    lab.cli("plan", "--out", str(file), code=3)  # `other` is not there yet
     _, engine = lab.through_proxies()
+    lab.cli("plan", "--out", str(file), code=3)  # `other` is not there yet
     written: list[str] = []
 
     def write_another(exchange: Exchange, phase: Phase) -> None:
