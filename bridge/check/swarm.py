@@ -11,16 +11,16 @@ from typing import Any, TypeVar
 from bridge.check.adoption import hold_message_with_adoption_advice
 from bridge.check.bake import check_bake
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.check.databases import check_for_database_server
 from bridge.check.images import check_images_are_pinned
 from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
+from bridge.check.redis import check_for_redis_server
+from bridge.check.restarts import check_for_harmful_restarts
 from bridge.check.stacks import (
     aliases_by_service,
     check_aliases,
     check_for_stack_services_without_alias,
 )
-from bridge.check.vault_service import check_for_rotations_that_restart_vault
 from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
@@ -44,6 +44,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.fingerprint import TEMPLATE_HASH_KEY
 from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.restart_risks import writable_mounts
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
@@ -55,7 +56,6 @@ from bridge.servers.swarm import Swarm
 from bridge.setup.advice import (
     advice_to_survive_wrong_value,
     rollout_safety_advice,
-    writable_mounts,
 )
 
 Json = Mapping[str, Any]
@@ -309,9 +309,9 @@ def _check_services(
     for service in view.services:
         if raw := services.get(service.id):
             image = (images or {}).get(_image_name(raw))
-            yield from check_for_database_server(service, raw, image, desired.secrets)
+            yield from check_for_redis_server(service, raw, image, desired.secrets)
     yield from check_images_are_pinned(image_names)
-    yield from check_for_rotations_that_restart_vault(desired, view)
+    yield from check_for_harmful_restarts(desired, view)
     yield from check_for_stack_services_without_alias(desired, view)
     yield from check_aliases(desired, view)
     yield from check_jobs(desired, view)
@@ -480,7 +480,7 @@ def why_no_room_for_task(spec: Json, nodes: Iterable[Json]) -> str:
     is_global = "Global" in spec["Mode"]
     remedy = "set `update_config: {order: stop-first}`"
     # A global service fills any new node. With a writable mount, two tasks would share data.
-    if not (is_global or writable_mounts(spec)):
+    if not (is_global or writable_mounts(spec["TaskTemplate"]["ContainerSpec"])):
         remedy += ", or add a node"
     if ports and fitting <= tasks:
         return (

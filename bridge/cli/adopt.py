@@ -131,6 +131,7 @@ def adopt(
             if adoptable:
                 requests = operator.adoption_requests(found, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
+        _warn_of_harmful_restarts(configuration, view, adoptable)
         is_requested = bool(adoptable) and not dry_run
         if is_requested:
             print_progress = _print_nothing if options.as_json else say
@@ -163,6 +164,20 @@ def _forecast_restarts(
             err=True,
         )
     return forecast.restarts
+
+
+def _warn_of_harmful_restarts(
+    configuration: Configuration,
+    view: SwarmView,
+    adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
+) -> None:
+    from bridge.check.restarts import check_for_harmful_restarts
+    from bridge.decide.inputs.inferred import resolve_without_vault
+    from bridge.report.findings import print_each_finding
+
+    desired = resolve_without_vault(configuration.desired, view)
+    ids = {name: [each.docker.id for each in compared] for name, compared in adoptable.items()}
+    print_each_finding(check_for_harmful_restarts(desired, view, ids), console(stderr=True))
 
 
 def _refuse_conflicting_options(given: Mapping[str, Any]) -> None:

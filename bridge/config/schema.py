@@ -12,7 +12,7 @@ from pydantic import Field, TypeAdapter, ValidationError, create_model
 
 from bridge.config.defaults import Defaults
 from bridge.config.secrets import Discovery, Secret, Tree, Verify, secret_model
-from bridge.config.service_rules import OnFinishedJob, ServiceKeys
+from bridge.config.service_rules import OnFinishedJob, RolloutServiceKeys
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
     AUTO,
@@ -362,10 +362,8 @@ class Rollout(Model):
     may exit like that too, so `init` writes `false`. A service without a `kind` is then a server.
     One that keeps exiting on the former version too gets each version, but its secrets are `Held`
     until it has a `kind` or stays up."""
-    services: dict[ServicePattern, ServiceKeys] = {}
-    """`kind` and `on_finished_job` for services that no secret lists, by service name or pattern.
-    For each key, the first match applies.
-    """
+    services: dict[ServicePattern, RolloutServiceKeys] = {}
+    """Settings of services, by name or pattern. For each key, the first match applies."""
     canary: list[ServicePattern] = []
     """Services that get a new version first, by name or pattern, as in `shop_*`. The others follow
     once the version is good there."""

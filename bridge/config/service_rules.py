@@ -25,24 +25,33 @@ class ServiceKeys(Model):
     """Overrides `rollout.on_finished_job`, and applies whatever starts the job."""
 
 
+class RolloutServiceKeys(ServiceKeys):
+    """How the bridge treats the services that a name or pattern matches."""
+
+    restart: Literal["safe"] | None = None
+    """With `safe`, the service is updated although its spec suggests that a restart may harm it.
+    Default: such a service is held as `RestartUnsafe`.
+    """
+
+
 def service_rules(
-    data: Mapping[str, Any], by_pattern: Mapping[str, ServiceKeys]
+    data: Mapping[str, Any], by_pattern: Mapping[str, RolloutServiceKeys]
 ) -> tuple[ServiceRule, ...]:
     """Return the rules of a valid file: those below its secrets, then those for patterns."""
     by_name: dict[str, dict[str, Any]] = {}
     for _, service, key, value in _settings_of_listed_services(data):
         by_name.setdefault(service, {})[key] = value
     listed = [
-        _build_service_rule(service, ServiceKeys(**keys)) for service, keys in by_name.items()
+        _build_service_rule(service, RolloutServiceKeys(**keys))
+        for service, keys in by_name.items()
     ]
     return (*listed, *(_build_service_rule(pattern, keys) for pattern, keys in by_pattern.items()))
 
 
-def _build_service_rule(pattern: str, keys: ServiceKeys) -> ServiceRule:
+def _build_service_rule(pattern: str, keys: RolloutServiceKeys) -> ServiceRule:
     kind = ServiceKind(keys.kind) if keys.kind else None
-    if keys.on_finished_job is None:
-        return ServiceRule(pattern, kind)
-    return ServiceRule(pattern, kind, scales_to_zero=keys.on_finished_job == "scale_to_zero")
+    scales_to_zero = keys.on_finished_job == "scale_to_zero" if keys.on_finished_job else None
+    return ServiceRule(pattern, kind, scales_to_zero, is_restart_safe=keys.restart == "safe")
 
 
 def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -23,8 +23,8 @@ from bridge.model.swarm.fingerprint import (
     template_hashes_by_engine,
 )
 from bridge.model.swarm.health_check import TIMINGS
+from bridge.model.swarm.restart_risks import RESTART_RISKS, restart_risks_of
 from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
-from bridge.model.swarm.vault_server import SEEMS_VAULT, seems_a_vault_server
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import (
     ACCESSOR,
@@ -150,7 +150,7 @@ def visible_service(raw: Json) -> Json:
         FINGERPRINT: fingerprint(raw["Spec"]),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
-    visible["Spec"]["TaskTemplate"][SEEMS_VAULT] = seems_a_vault_server(raw["Spec"])
+    visible["Spec"]["TaskTemplate"][RESTART_RISKS] = restart_risks_of(raw["Spec"]).write()
     return visible
 
 

@@ -154,6 +154,13 @@ class Reason(StrEnum):
         Alert.YES,
         EffectOfExpiry.LIFTS,
     )
+    RESTART_UNSAFE = (
+        "RestartUnsafe",
+        ReasonFamily.GATE,
+        Owner.SERVICE,
+        Alert.YES,
+        EffectOfExpiry.STAYS,  # where an expiry does lift it, the alarm precedes a risky restart
+    )
     WINDOW_CLOSED = "WindowClosed", ReasonFamily.GATE, Owner.BRIDGE, Alert.NO, EffectOfExpiry.LIFTS
     NOT_IN_PLAN = "NotInPlan", ReasonFamily.OTHER, Owner.BRIDGE, Alert.NO, EffectOfExpiry.STAYS
     WISHED = "Wished", *_PROGRESS

@@ -22,7 +22,12 @@ from bridge.decide.commands.requested_version import (
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.trees import tree_that_provides_secret
-from bridge.decide.versions.approvals import merge_with_earlier_approval
+from bridge.decide.services.restart_harm import services_awaiting_restart
+from bridge.decide.versions.approvals import (
+    has_passed_limits,
+    merge_with_earlier_approval,
+    version_to_approve,
+)
 from bridge.decide.versions.command_messages import (
     command_warnings,
     describe_retry,
@@ -417,7 +422,7 @@ class Operator:
         """Let the newest version roll although it touches more services than ``limits`` allow.
 
         Without a name, approve the newest versions of all secrets. With a name and no option, also
-        accept a value that looks damaged.
+        accept a value that looks damaged, or else the restart of services that it may harm.
 
         Args:
             all_waves: Also exempt all services from waiting for earlier waves.
@@ -434,7 +439,9 @@ class Operator:
         view, fresh = self._read_vault_then_swarm(name)
         # Without a limit it can mean nothing else, even if no poll has seen the value yet.
         is_for_damage = is_plain and self._desired.max_services is None
-        if is_for_damage and not self._may_have_damaged_version(name, view, fresh):
+        is_for_damage = is_for_damage and self._may_have_damaged_version(name, view, fresh)
+        held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
+        if is_plain and not (is_for_damage or restarts):
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
@@ -445,6 +452,7 @@ class Operator:
             all_waves=all_waves,
             outside_windows=outside_windows,
             damaged=is_for_damage,
+            restarts=restarts,
         )
         request = ApprovalRequest(
             terms=terms,
@@ -468,11 +476,37 @@ class Operator:
             _approval_message(n, approval, view, self._spelling)
             for n, approval in approvals.items()
         ]
+        if held and approvals[name].restarts:
+            lines.append(f"That restarts {', '.join(held)}, although a restart may do harm.")
+        elif held:
+            again = self._spelling.command("approve", name)
+            lines.append(f"A restart may harm {', '.join(held)}. That needs a further {again}.")
         self.expected = [
             ExpectedVersion(secret=n, version=approval.version, created=approval.created)
             for n, approval in approvals.items()
         ]
         return "\n".join((*lines, *unchecked, *warnings))
+
+    def _services_awaiting_restart(
+        self, name: str, view: SwarmView, fresh: VaultReadAnswer, *, is_plain: bool
+    ) -> tuple[list[str], bool]:
+        """Return the services that a restart may harm, and whether this request approves that.
+
+        It does only if it can mean nothing else. So an operator who answers `ContentDamaged` or
+        `NeedsApproval` seals no Vault by that.
+        """
+        secret = next((s for s in self._desired_secrets(view) if s.name == name), None)
+        if secret is None:
+            return [], False
+        versions = self._versions_of_secret(view, name)
+        is_unmirrored = self._may_have_damaged_version(name, view, fresh)
+        newest = None if is_unmirrored else version_to_approve(versions)
+        held = services_awaiting_restart(secret, newest, self._desired, view)
+        if not (held and is_plain) or damage_awaiting_approval(name, view):
+            return held, False
+        if self._desired.max_services is None:
+            return held, True
+        return held, newest is not None and has_passed_limits(newest, view)
 
     def _nothing_to_approve_error(
         self, name: str, view: SwarmView, unchecked: Sequence[str], *, outside_windows: bool

@@ -25,12 +25,21 @@ _WIDTH = 9
 
 
 def print_findings(findings: Iterable[Finding], console: Console) -> None:
-    """Print the findings, errors last, and then how many there are.
+    """Print the findings, errors last, and then how many there are."""
+    findings = sorted(findings, key=lambda finding: list(Level).index(finding.level))
+    print_each_finding(findings, console)
+    if any(map(lacks_rights, findings)):
+        lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
+        _print_unwrapped(Text("\n" + "\n".join(lines)), console)
+    _print_unwrapped(Text(f"\n{findings_summary(findings)}", style="bold"), console)
+
+
+def print_each_finding(findings: Iterable[Finding], console: Console) -> None:
+    """Print the findings, in the given order.
 
     Lines are wrapped only on a terminal. Text to copy, such as a line of a policy, has its own line
     and is never wrapped. Commands between backticks are not broken.
     """
-    findings = sorted(findings, key=lambda finding: list(Level).index(finding.level))
     for finding in findings:
         head, *verbatim = map(encode.line, re.split(r"\n(?= )", finding.message))
         location = (
@@ -45,11 +54,7 @@ def print_findings(findings: Iterable[Finding], console: Console) -> None:
         for line in rest:
             _print_unwrapped(Text(f"{'':<{_WIDTH}}{line}"), console)
         for line in verbatim:
-            _print_unwrapped(Text(line.strip()), console)
-    if any(map(lacks_rights, findings)):
-        lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
-        _print_unwrapped(Text("\n" + "\n".join(lines)), console)
-    _print_unwrapped(Text(f"\n{findings_summary(findings)}", style="bold"), console)
+            _print_unwrapped(Text(line.removeprefix("  ")), console)  # YAML keeps the rest
 
 
 def _print_unwrapped(line: Text, console: Console) -> None:

@@ -9,12 +9,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
+from bridge.model.swarm.restart_risks import mounts_shared_with_next_task, writable_mounts
 from bridge.model.swarm.spec import parallelism_of
 from bridge.model.text.times import duration_text
 
 Json = Mapping[str, Any]
 
-_EVIDENCE = "/var/lib/vault-bridge"
 _NANO = 1_000_000_000
 
 _LONGEST_WAIT_FOR_STOP = 60.0
@@ -71,7 +71,7 @@ def rollout_safety_advice(
     update: Json = spec.get("UpdateConfig") or {}
     start_first = update.get("Order") == "start-first"
     tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
-    yield from _concurrent_writers_advice(spec, tasks)
+    yield from _slow_stop_advice(spec["TaskTemplate"].get("ContainerSpec") or {})
     if is_worker:
         return  # it is down between runs anyway, and Swarm's rollback would undo every update
     parallelism = parallelism_of(update)
@@ -138,13 +138,8 @@ def advice_to_survive_wrong_value(
 
 def _writable_data_paths(spec: Json, image: Json | None) -> list[str]:
     volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
-    return [mount["Target"] for mount in writable_mounts(spec)] or sorted(volumes)
-
-
-def writable_mounts(spec: Json) -> list[Json]:
-    """Return the mounts of a service's spec in which its tasks can store data."""
-    mounts = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("Mounts") or ()
-    return [m for m in mounts if not m.get("ReadOnly") and m.get("Type") not in ("tmpfs", "npipe")]
+    mounts = writable_mounts(spec["TaskTemplate"].get("ContainerSpec") or {})
+    return [mount["Target"] for mount in mounts] or sorted(volumes)
 
 
 def _downtime_advice(
@@ -200,48 +195,16 @@ def message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
     )
 
 
-def _concurrent_writers_advice(spec: Json, tasks: int) -> Iterator[RolloutWarning]:
-    """Yield one warning for all settings that let two tasks write to a volume at once."""
-    paths = _describe_mounts_shared_by_tasks(spec, ".Task.ID", ".Task.Name")
-    causes, fixes = [], []
-    for key, name in (("UpdateConfig", "update_config"), ("RollbackConfig", "rollback_config")):
-        if (spec.get(key) or {}).get("Order") == "start-first":
-            fixes.append(f"`{name}: {{order: stop-first}}`")
-    if fixes:
-        causes.append("`start-first` runs the new task beside the old")
-    grace = (spec["TaskTemplate"].get("ContainerSpec") or {}).get("StopGracePeriod", 0) / _NANO
-    if grace >= _LONGEST_WAIT_FOR_STOP:
-        causes.append(f"the old task may take {duration_text(grace)} to stop, and Swarm waits 60 s")
-        fixes.append("`stop_grace_period: 50s` or less")
-    limit = (spec["TaskTemplate"].get("Placement") or {}).get("MaxReplicas")
-    may_share_node = tasks > 1 and limit != 1 and "Replicated" in spec["Mode"]
-    if may_share_node and (of_all_slots := _describe_mounts_shared_by_tasks(spec, ".Task.")):
-        if not causes:
-            paths = of_all_slots
-        causes.append("replicas may share a node")
-        fixes.append("`replicas: 1`")
-    if paths and causes:
+def _slow_stop_advice(container: Json) -> Iterator[RolloutWarning]:
+    grace = container.get("StopGracePeriod", 0) / _NANO
+    paths = ", ".join(mount["Target"] for mount in mounts_shared_with_next_task(container))
+    if paths and grace >= _LONGEST_WAIT_FOR_STOP:
         yield RolloutWarning.of(
-            "two tasks can write to a volume at once, which may cost a database its data",
-            f"two tasks can write to {paths} at once ({'; '.join(causes)}). Separate files, such as"
-            " uploads, need no change. If a database keeps its files there, that is a risk of data"
-            f" loss: set {' and '.join(fixes)}",
+            "a slow stop lets two tasks write to a volume at once",
+            f"two tasks can write to {paths} at once: the old task may take {duration_text(grace)}"
+            " to stop, and Swarm waits only 60 s. If a database keeps its files there, that is a"
+            " risk of data loss: set `stop_grace_period: 50s` or less",
         )
-
-
-def _describe_mounts_shared_by_tasks(spec: Json, *placeholders: str) -> str:
-    """Name the writable mounts that tasks share.
-
-    An anonymous volume belongs to one task, as does a source with one of the placeholders. A socket
-    holds no data, and of several bridges only the leader writes evidence.
-    """
-    return ", ".join(
-        mount["Target"]
-        for mount in writable_mounts(spec)
-        if (source := mount.get("Source")) and not source.endswith(".sock")
-        if mount["Target"] != _EVIDENCE
-        if not any(placeholder in source for placeholder in placeholders)
-    )
 
 
 def health_check_of(container: Json, image: Json | None) -> Json | None:

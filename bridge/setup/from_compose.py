@@ -17,8 +17,8 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
-from bridge.setup.databases import DATABASE, REDIS
 from bridge.setup.pairs import certificate_and_key_pair_warnings
+from bridge.setup.redis import redis_warning
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
@@ -89,19 +89,17 @@ def convert(
         _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
     else:
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
-    result.notes += _database_warnings(stack, used)
+    result.notes += _redis_warnings(stack, used)
     result.notes += _worker_warnings(stack, used)
     result.notes += certificate_and_key_pair_warnings(stack, used)
     return result
 
 
-def _database_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
-    """Warn of each server whose own password cannot be rotated by a restart."""
-    for kind, servers in ((DATABASE, stack.databases), (REDIS, stack.redis_servers)):
-        for service, locate in servers.items():
-            references = stack.services[service]
-            if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
-                yield locate(kind.warning(keys))
+def _redis_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
+    for service, locate in stack.redis_servers.items():
+        references = stack.services[service]
+        if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
+            yield locate(redis_warning(keys))
 
 
 def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:

@@ -15,7 +15,7 @@ from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import hand_made_base_names
-from bridge.setup.databases import looks_like_database, looks_like_redis, settings_as_in_compose
+from bridge.setup.redis import looks_like_redis, settings_as_in_compose
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret
 
 Spec = Mapping[str, Any]
@@ -176,10 +176,7 @@ def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
         for reference in _secret_references(service)
         if reference.secret_name in keys
     ]
-    as_in_compose = settings_as_in_compose(service)
-    if looks_like_database(as_in_compose):
-        stack.databases[name] = _problem_factory_for(name)
-    elif looks_like_redis(as_in_compose):
+    if looks_like_redis(settings_as_in_compose(service)):
         stack.redis_servers[name] = _problem_factory_for(name)
 
 

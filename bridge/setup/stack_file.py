@@ -12,7 +12,7 @@ from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB
-from bridge.setup.databases import looks_like_database, looks_like_redis
+from bridge.setup.redis import looks_like_redis
 
 Key = tuple[str | int, ...]
 Locate = Callable[[str], ConfigProblem]
@@ -82,7 +82,6 @@ class Stack:
         name, version: The top-level keys; empty where absent.
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
-        databases: The services that seem to be database servers.
         redis_servers: The services that seem to be Redis, or a fork of it.
         workers: The services whose tasks seem to exit with 0 and be restarted.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
@@ -95,7 +94,6 @@ class Stack:
     notes: list[ConfigProblem] = field(default_factory=list)
     unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
     redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
-    databases: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
 
@@ -119,9 +117,7 @@ class Stack:
             settings = file.mapping(definition, at)
             if "extends" in settings:
                 self._note_ignored_include_or_extends(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
-            if looks_like_database(settings):
-                self.databases[service] = partial(problem, at)
-            elif looks_like_redis(settings):
+            if looks_like_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
             if _restart_delay(settings) >= MIN_TIMER_RESTART_DELAY:
                 self.workers[service] = partial(problem, at)

@@ -45,7 +45,7 @@ class Shop:
     def __init__(self, lab, leased_database, bake, monitor):
         self.lab = lab
         _, self.engine = lab.through_proxies()
-        rollout = {"bake": f"{bake}s", "max_in_flight": 1}
+        rollout = {"bake": f"{bake}s", "max_in_flight": 1, "services": {"*": {"restart": "safe"}}}
         lab.secret("key", {name: {"target": "key"} for name in SERVICES}, alias=True)
         self.leased = leased_database(services=SERVICES, rollout=rollout)
         lab.change("db", alias=True)

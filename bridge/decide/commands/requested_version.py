@@ -112,9 +112,13 @@ class ApprovalRequest:
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
     ) -> Approval | ApprovalRefusal | None:
         _, current = secret.source.current(document, self.swarm.as_of)
+        is_mirrored = any(version.identity == current for version in versions)
+        if self.terms.restarts and (is_mirrored or not isinstance(current, Identity)):
+            # The restart may be a rollback, away from Vault's current version.
+            return approval_of_waiting_version(self.terms, versions, self.swarm)
         if not isinstance(current, Identity):
             return ApprovalRefusal(f"{secret.source} has no current version", "write one first")
-        if any(version.identity == current for version in versions):
+        if is_mirrored:
             approval = approval_of_waiting_version(self.terms, versions, self.swarm)
             return approval if approval and approval.covers(current) else None
         return self._approve_unmirrored_version(secret, versions, current)

@@ -47,7 +47,6 @@ from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.versions.approvals import may_issue_outside_windows
 from bridge.decide.versions.failing import is_stalled_by_crashes
 from bridge.decide.versions.prune import why_still_needed
-from bridge.decide.versions.sealing import versions_that_sealed_vault
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Command,
@@ -121,22 +120,9 @@ def with_new_credential_or_hold(
     if answer is None:
         return target
     if isinstance(answer, Hold):
-        return replace(target, hold=_with_sealed_vault_note(answer, target, context.swarm))
+        return replace(target, hold=answer)
     reason, why = answer
     return _with_new_generation(target, generations, reason, why, context)
-
-
-def _with_sealed_vault_note(hold: Hold, target: SecretTarget, swarm: SwarmView) -> Hold:
-    """Add a note to a hold's message if rolling out this secret left Vault sealed or unreachable.
-
-    That can happen if Vault itself runs as a service of this swarm and uses the secret. Vault's
-    service then gets no new generation. It has a hold that says so, but the status would show only
-    the secret's hold.
-    """
-    if not any(versions_that_sealed_vault(target.mirrors, swarm)):
-        return hold
-    seal = "Vault became sealed or unreachable, so its own service waits for an operator"
-    return replace(hold, message=f"{hold.message}; {seal}")
 
 
 def _is_newest_still_candidate(

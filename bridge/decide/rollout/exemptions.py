@@ -4,8 +4,8 @@ Say that `api` fails on `db_v2` just after the rollout window has closed. A new 
 for the next window, but the rollback to `db_v1` goes ahead, because the row ``Gate.WINDOW`` lists
 ``Urgency.ROLLBACK``. In general, gates delay new versions and let repairs pass.
 
-Every gate that has an exception asks ``is_exempt_from``. A gate that is not listed here holds all
-changes.
+A gate that is not listed here holds all changes. ``situations/harmful_restart.py`` has exceptions
+of its own, since those depend on the service's tasks.
 """
 
 from __future__ import annotations

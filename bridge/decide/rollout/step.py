@@ -18,10 +18,6 @@ from bridge.decide.rollout.binding.bindings import (
     hold_conflicting_files,
     rollback_if_newer_version_is_held,
 )
-from bridge.decide.rollout.binding.vault_service import (
-    hold_vault_service_after_seal,
-    label_versions_that_sealed_vault,
-)
 from bridge.decide.rollout.reporting.conditions import (
     report_crash_loop,
     report_service_down,
@@ -81,7 +77,6 @@ def plan_rollouts(
     fields = pending_requests_to_apply_file_fields(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
     bound = bindings_by_service(targets, at_once, context)
-    bound |= hold_vault_service_after_seal(bound, context)
     rollouts, users = _assess_services_and_admit_changes(bound, targets, requested, context)
     # A newer version makes a rollback or repair needless, but only if that version is not held.
     # Otherwise the service falls back to the rollback or repair. That may hold up the change of
@@ -111,11 +106,7 @@ def plan_rollouts(
     general = Decision(
         holds=tuple(_holds_for_missing_services(context))
     ) + answer_file_field_requests(fields, users, context.swarm)
-    notes = (
-        *label_versions_that_sealed_vault(bound, context),
-        *record_restarts(rollouts),
-        *record_uptimes(rollouts),
-    )
+    notes = (*record_restarts(rollouts), *record_uptimes(rollouts))
     general += Decision(chains=each_action_in_own_chain(*notes, *gap_marks))
     return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
@@ -26,7 +27,8 @@ from bridge.decide.rollout.judging.records import (
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
 from bridge.decide.rollout.step import RolloutDecision
-from bridge.decide.versions.approvals import can_drop_approval
+from bridge.decide.services.restart_harm import services_awaiting_restart
+from bridge.decide.versions.approvals import can_drop_approval, version_to_approve
 from bridge.decide.versions.choose import VersionDecision
 from bridge.decide.versions.damaged import is_damage_approved
 from bridge.decide.versions.marks import (
@@ -43,9 +45,8 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import labels_with_engine_errors_masked
-from bridge.model.stored.requests import APPROVED, Approval, RequestCommand
+from bridge.model.stored.requests import APPROVED, RequestCommand
 from bridge.model.stored.unconfirmed import UnconfirmedServices
-from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONFIRMED
@@ -111,7 +112,7 @@ def _plan_labels_and_pruning_of_secret(
         chains += each_action_in_own_chain(*plan_deletion_labels(target), *pruning.removals)
     chains += (
         *_store_or_drop_record_of_refused_value(target, context),
-        *drop_approval_if_obsolete(target, swarm.approvals, swarm),
+        *_drop_approval_if_obsolete(target, context),
     )
     wake = (*pruning.wake, *_scheduled_vault_deletion_times(target, context))
     withheld = plan_unconfirmed_labels_and_holds(
@@ -224,16 +225,16 @@ def _has_wanted_version_and_no_open_rollout(rollout: ServiceRollout, target: Sec
     )
 
 
-def drop_approval_if_obsolete(
-    target: SecretTarget, approvals: Mapping[str, Approval], swarm: SwarmView | None = None
-) -> Iterator[Chain]:
-    """Drop the secret's approval from the state config once it no longer applies.
-
-    ``swarm`` shows which services still wait for the approved version. If it is None, assume that
-    none does.
-    """
-    swarm = swarm or SwarmView(as_of=0.0, secrets=(), services=(), tasks=())
-    name, approval = target.secret.name, approvals.get(target.secret.name)
-    if approval and can_drop_approval(approval, target.mirrors, swarm):
+def _drop_approval_if_obsolete(target: SecretTarget, context: Context) -> Iterator[Chain]:
+    """Drop the secret's approval from the state config once it no longer applies."""
+    name, swarm = target.secret.name, context.swarm
+    approval = swarm.approvals.get(name)
+    if approval is None:
+        return
+    newest = version_to_approve(target.mirrors)
+    awaits_restart = approval.restarts and bool(
+        services_awaiting_restart(target.secret, newest, context.desired, swarm)
+    )
+    if can_drop_approval(replace(approval, restarts=awaits_restart), target.mirrors, swarm):
         why = f"the approval of version {approval.version} of {name} no longer applies"
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)

@@ -12,6 +12,11 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 
 
+def version_to_approve(versions: Sequence[SecretVersion]) -> SecretVersion | None:
+    """Return the newest of a secret's versions that is not quarantined for all services."""
+    return next((version for version in versions if not version.is_quarantined_for_all), None)
+
+
 def approval_of_waiting_version(
     terms: Approval, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Approval | None:
@@ -21,7 +26,7 @@ def approval_of_waiting_version(
         terms: The approval with the operator's options, but without a version yet.
         versions: The mirrored versions of one secret, newest first.
     """
-    newest = next((version for version in versions if not version.is_quarantined_for_all), None)
+    newest = version_to_approve(versions)
     if newest is None or swarm.pending_request(RequestCommand.ROLLBACK, newest.secret):
         return None
     rotation = swarm.pending_request(RequestCommand.ROTATE, newest.secret)
@@ -31,7 +36,7 @@ def approval_of_waiting_version(
         terms, newest, versions, swarm
     ):
         return None
-    if newest.has_any_rollout and not (terms.all_waves or terms.outside_windows):
+    if newest.has_any_rollout and not (terms.all_waves or terms.outside_windows or terms.restarts):
         return None  # ``limits`` stop no rollout half-way
     return replace(terms, version=newest.identity.version, created=newest.identity.created)
 
@@ -55,6 +60,7 @@ def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) ->
         all_waves=approval.all_waves or earlier.all_waves,
         outside_windows=approval.outside_windows or earlier.outside_windows,
         damaged=approval.damaged or earlier.damaged,
+        restarts=approval.restarts or earlier.restarts,
     )
 
 
@@ -64,6 +70,29 @@ def is_approved_outside_windows(version: SecretVersion | None, swarm: SwarmView)
         return False
     approval = swarm.approvals.get(version.secret)
     return approval is not None and approval.outside_windows and approval.covers(version.identity)
+
+
+def has_passed_limits(version: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether ``limits`` no longer hold a version: it is approved, or has begun."""
+    if version.has_any_rollout or version.blocked or version.is_rollout_complete:
+        return True  # no rollout is stopped half-way
+    approval = swarm.approvals.get(version.secret)
+    return approval is not None and approval.covers(version.identity)
+
+
+def is_restart_approved(
+    versions: Sequence[SecretVersion], swarm: SwarmView, *, after: str | None
+) -> bool:
+    """Return whether an operator lets a secret restart the services that a restart may harm.
+
+    Args:
+        after: If given, only an approval that is later than this RFC 3339 time counts.
+    """
+    newest = version_to_approve(versions)
+    approval = swarm.approvals.get(newest.secret) if newest else None
+    if not (newest and approval and approval.restarts and approval.covers(newest.identity)):
+        return False
+    return after is None or parse_seconds(approval.at) > parse_seconds(after)
 
 
 def may_issue_outside_windows(generation: SecretVersion, swarm: SwarmView) -> bool:
@@ -88,7 +117,7 @@ def can_drop_approval(
     approval for a generation that is not issued yet stays, unless an operator then requests a
     rollback.
     """
-    newest = next((version for version in versions if not version.is_quarantined_for_all), None)
+    newest = version_to_approve(versions)
     if newest is None:
         return False
     if is_newer_than_mirrored(approval.version, approval.created, versions):
@@ -130,7 +159,7 @@ def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretV
 def _is_approval_unneeded(
     approval: Approval, version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    if not version.is_rollout_complete:
+    if approval.restarts or not version.is_rollout_complete:
         return False
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
     return not (

@@ -16,7 +16,6 @@ from bridge.decide.versions.commands import (
     versions_manually_replaced,
 )
 from bridge.decide.versions.held_by_release import updates_held_by_failed_release
-from bridge.decide.versions.sealing import versions_that_sealed_vault
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
@@ -111,8 +110,6 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
 
 def retry_moves_a_service(versions: Sequence[SecretVersion], swarm: SwarmView) -> bool:
     """Return whether a ``retry`` would give some service the newest usable version."""
-    if any(versions_that_sealed_vault(versions, swarm)):
-        return True  # it ends the hold of Vault's own service
     if any(updates_held_by_failed_release(versions, swarm)):
         return True
     newest = next(filter(_is_usable_after_retry, versions), None)

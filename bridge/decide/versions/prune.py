@@ -10,7 +10,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.commands import default_rollback_target
-from bridge.decide.versions.sealing import versions_that_sealed_vault
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.configuration.desired import Retain
@@ -90,7 +89,6 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
         | _newest_good_version_ids(target)
         | _default_rollback_target_ids(target, retain)
     )
-    kept |= _version_ids_that_sealed_vault(target, destroyed, swarm)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -109,19 +107,6 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
             why = f"unused, and {cause}"
         removals.append(_remove_version_action(target, version, why))
     return Pruning(tuple(removals), tuple(wake))
-
-
-def _version_ids_that_sealed_vault(
-    target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
-) -> set[str]:
-    """Return the ids of the versions whose failed rollout to Vault's own service left Vault sealed.
-
-    These versions must not be pruned, since their labels prevent further updates of that service. A
-    destroyed KV version is left out, since no copy of its value may remain.
-    """
-    sealing = versions_that_sealed_vault(target.mirrors, swarm)
-    # A destroyed KV value must be kept nowhere; that of a revoked credential is harmless.
-    return {version.id for version in sealing if version.leased or version.id not in destroyed}
 
 
 def _newest_good_version_ids(target: SecretTarget) -> set[str]:

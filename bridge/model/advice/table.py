@@ -443,6 +443,18 @@ _STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
         Step("approve it", Command("approve"), when="that many services may be rolled"),
         Step("approve all secrets that wait", _bridge_command("approve")),
     ),
+    Reason.RESTART_UNSAFE: (
+        Step(
+            "remove the cause that the message names",
+            page="reference/holds.md#a-restart-that-may-do-harm",
+        ),
+        Step("allow the restart for this version", Command("approve"), when="you are prepared"),
+        Step(
+            "declare it in `rollout.services`",
+            Setting("restart", "safe"),
+            when="a restart does no harm",
+        ),
+    ),
     Reason.WAITING_FOR_WAVE: (
         Step("wait for the earlier wave, whose service may need fixing", Wait()),
         Step("let the version skip it", Command("approve", flag="all-waves")),

@@ -411,11 +411,13 @@ class ServiceRule:
     Attributes:
         services: A service's name, or a pattern such as ``shop_*``.
         scales_to_zero: Overrides ``Rollout.scales_finished_jobs``.
+        is_restart_safe: Whether the entry has ``restart: safe``.
     """
 
     services: str
     kind: ServiceKind | None = None
     scales_to_zero: bool | None = None
+    is_restart_safe: bool = False
 
 
 DEFAULT_BAKE = 30.0
@@ -509,6 +511,10 @@ class Rollout:
             if rule.scales_to_zero is not None and fnmatchcase(service, rule.services):
                 return rule.scales_to_zero
         return None
+
+    def is_restart_safe(self, service: str) -> bool:
+        """Return whether ``rollout.services`` gives a service ``restart: safe``."""
+        return any(r.is_restart_safe and fnmatchcase(service, r.services) for r in self.services)
 
     def max_services_in_flight(self, concerned: int) -> int:
         """Return how many services may have a rollout in progress at once.

@@ -220,6 +220,7 @@ class Approval:
         all_waves: Whether services may start without waiting for earlier waves.
         outside_windows: Whether the version passes closed ``rollout.windows``.
         damaged: Whether the version is mirrored even if it looks damaged.
+        restarts: Whether it reaches the services that a restart may harm.
     """
 
     version: int
@@ -230,6 +231,7 @@ class Approval:
     all_waves: bool = False
     outside_windows: bool = False
     damaged: bool = False
+    restarts: bool = False
 
     def covers(self, identity: Identity) -> bool:
         """Return whether the approval applies to this version."""
@@ -242,7 +244,7 @@ class Approval:
         """Serialise the approval for a label of the state config."""
         raw = {"version": self.version, "created": self.created, "at": self.at, "why": self.why}
         flags = {"all_waves": self.all_waves, "outside_windows": self.outside_windows}
-        flags["damaged"] = self.damaged
+        flags |= {"damaged": self.damaged, "restarts": self.restarts}
         return json.dumps(
             raw | _requester_json_field(self.by) | {k: True for k, on in flags.items() if on}
         )
@@ -263,6 +265,7 @@ class Approval:
                 all_waves=bool(raw.get("all_waves")),
                 outside_windows=bool(raw.get("outside_windows")),
                 damaged=bool(raw.get("damaged")),
+                restarts=bool(raw.get("restarts")),
             )
         except (ValueError, KeyError, TypeError):
             return None

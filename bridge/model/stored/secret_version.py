@@ -56,7 +56,6 @@ from bridge.model.versions.labels import (
     ROLLBACK,
     SAME_BUT_FOR_NEWLINE,
     SAME_BYTES,
-    SEALED,
     SHAPE,
     UNCHANGED,
     UNCONFIRMED,
@@ -105,7 +104,6 @@ class SecretVersion:
         remade: How often the command ``resync`` has recreated the version's Docker secret.
         adopted: When the hand-made Docker secret was adopted, RFC 3339; otherwise empty.
         blocks: Its rollouts whose tasks could not start, by service id.
-        sealed: When Vault stopped answering during its rollout to a Vault server, by service id.
         deploys: The latest deploy that named a retired version, by service id.
         about: Ids of all services that its labels mention, including damaged labels.
         asked: The operator's request that moves services to or away from it; None if there is none,
@@ -159,7 +157,6 @@ class SecretVersion:
     remade: int = 0
     adopted: str = ""
     blocks: Mapping[str, BlockedRollout] = field(default_factory=dict)
-    sealed: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     deploys: Mapping[str, StaleDeploy] = field(default_factory=dict)
     about: frozenset[str] = frozenset()
     asked: OperatorRequest | None = None
@@ -757,10 +754,6 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
-def _read_vault_outage_times(labels: Mapping[str, str]) -> Mapping[str, str]:
-    return read_labels_with_prefix(labels, SEALED, str) or _EMPTY_MAP
-
-
 def _read_stale_deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
     return read_labels_with_prefix(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
 
@@ -803,7 +796,6 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_labels_with_prefix(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
-        sealed=_read_vault_outage_times(marks),
         deploys=_read_stale_deploys(marks),
         about=service_ids,
         asked=_read_operator_request(labels, OPERATOR_REQUEST),

@@ -16,6 +16,7 @@ from typing import Any
 
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import VERSION_ID_KEY
+from bridge.model.swarm.restart_risks import NO_RISKS, RestartRisks
 from bridge.model.versions.names import hand_made_base_names
 
 
@@ -203,7 +204,7 @@ class Service:
         last_write_scaled: Whether its latest write changed its count.
         configured_kind: Its configured ``kind``.
         scales_to_zero: Whether it is a job that is updated and scaled to 0 once it has finished.
-        seems_vault: Whether it looks like a Vault or OpenBao server.
+        restart_risks: The signs in its spec that a restart may destroy something.
         constraints: Its placement constraints.
         previous_as_named: ``previous`` before ``with_version_ids`` mapped it to version ids; empty
             if it was not mapped.
@@ -245,7 +246,7 @@ class Service:
     was_ever_forced: bool = False
     last_write_forced: bool = False
     started_by_cronjob: bool = False
-    seems_vault: bool = False
+    restart_risks: RestartRisks = NO_RISKS
     stops_first: bool = False
     constraints: tuple[str, ...] = ()
     unhealthy_after: float = 0.0

@@ -55,6 +55,7 @@ from bridge.model.swarm.health_check import (
 )
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.reboots import may_be_lost_in_reboot, task_ids_lost_in_reboot
+from bridge.model.swarm.restart_risks import restart_risks_of
 from bridge.model.swarm.service import (
     CRONJOB_LABEL,
     STACK_LABEL,
@@ -65,7 +66,6 @@ from bridge.model.swarm.service import (
     UpdateState,
 )
 from bridge.model.swarm.spec import parallelism_of
-from bridge.model.swarm.vault_server import seems_a_vault_server
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.text.times import parse_nanoseconds
@@ -559,7 +559,7 @@ def _parse_service(raw: Json) -> Service | None:
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         first_probe_delay=first_probe_delay(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
-        seems_vault=seems_a_vault_server(spec),
+        restart_risks=restart_risks_of(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
         last_write_scaled=previous.get("Mode", mode) != mode,

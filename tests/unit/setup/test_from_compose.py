@@ -114,28 +114,12 @@ def test_numeric_fields_and_two_targets_are_converted(convert):
 
 
 @pytest.mark.parametrize(
-    ("settings", "is_database"),
-    [
-        ("image: 'postgres:16'", True),
-        ("image: '${DB_IMAGE:-docker.io/library/mariadb}'", True),
-        ("image: shop/db, volumes: ['data:/var/lib/postgresql/data']", True),
-        ("image: shop/db, volumes: [{source: data, target: /var/lib/mysql}]", True),
-        ("image: own, volumes: ['d:/data'], environment: {POSTGRES_PASSWORD_FILE: /f}", True),
-        ("image: own, environment: [MYSQL_ROOT_PASSWORD_FILE=/f, MYSQL_ROOT_HOST=%]", True),
-        ("image: own, environment: [MARIADB_PASSWORD_FILE]", True),
-        ("image: own, environment: {MONGO_INITDB_ROOT_PASSWORD_FILE: /f}", True),
-        ("image: own, environment: {VALKEY_PASSWORD_FILE: /f}", True),
-        ("volumes: ['d:/data'], environment: {POSTGRES_PASSWORD_FILE: /f, POSTGRES_HOST: d}", True),
-        ("image: own, environment: {POSTGRES_PASSWORD_FILE: /f, POSTGRES_HOST: db}", False),
-        ("image: own, environment: {PGPASSWORD: x, DB_PASSWORD_FILE: POSTGRES_PASSWORD}", False),
-        ("image: own, environment: 5", False),
-        ("image: prometheuscommunity/postgres-exporter", False),
-        ("image: shop/api, volumes: ['files:/data/dbf']", False),
-    ],
+    ("settings", "is_redis"),
+    [("environment: {VALKEY_PASSWORD_FILE: /f}", True), ("environment: 5", False)],
 )
-def test_a_databases_own_service_is_warned_of(convert, settings, is_database):
+def test_a_redis_server_is_warned_of(convert, settings, is_redis):
     _, stderr = convert(using("pw"), f"services: {{api: {{{settings}}}}}")
-    assert ("1.yml:1: services.api: " in stderr) == is_database
+    assert ("1.yml:1: services.api: " in stderr) == is_redis
 
 
 def test_second_file_is_merged_and_dropped_entries_are_noted(convert):

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.approvals import has_passed_limits
 from bridge.model.stored.marks import BlockedRollout
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -61,9 +62,4 @@ def counts_towards_max_services(binding: Binding, context: Context) -> bool:
     has begun on any service, it no longer counts, so that no rollout is stopped half-way.
     """
     version = binding.candidate
-    if version is None:
-        return False
-    if version.has_any_rollout or version.blocked:
-        return False  # no rollout is stopped half-way
-    approval = context.swarm.approvals.get(binding.name)
-    return approval is None or not approval.covers(version.identity)
+    return version is not None and not has_passed_limits(version, context.swarm)

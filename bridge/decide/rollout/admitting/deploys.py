@@ -16,6 +16,7 @@ from bridge.decide.rollout.judging.records import (
     was_rollout_of_wanted_version_undone,
 )
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.situations.outlook import (
     RolloutOutlook,
     are_new_tasks_unable_to_start,
@@ -85,7 +86,7 @@ def _services_awaiting_alias_switch(
 def _does_service_delay_alias_switch(
     rollout: ServiceRollout, name: str, aliases: AliasState
 ) -> bool:
-    """Return whether the service delays the alias switch because its tasks fail or cannot start."""
+    """Return whether the service delays the alias switch because it is held, or cannot run."""
     binding = rollout.bindings[name]
     if any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE)
@@ -101,7 +102,7 @@ def _does_service_delay_alias_switch(
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    if are_new_tasks_unable_to_start(rollout, name):
+    if are_new_tasks_unable_to_start(rollout, name) or is_restart_held(rollout, binding):
         return True
     return rollout.context.swarm.why_unschedulable(rollout.service) is not None
 

@@ -26,6 +26,10 @@ from bridge.decide.rollout.situations.failed_release import (
     failed_release_of,
     hold_during_failed_release,
 )
+from bridge.decide.rollout.situations.harmful_restart import (
+    hold_if_restart_may_harm,
+    is_restart_held,
+)
 from bridge.decide.rollout.situations.jobs import hold_to_avoid_rerunning_job
 from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
 from bridge.decide.rollout.situations.placement import (
@@ -348,6 +352,8 @@ def _can_try_suspect_alone(
         return False  # it will get no update for this secret
     if binding.target.suspect_version_to_try(rollout.service.id) != suspect:
         return False  # it has had its try, or the suspect is superseded
+    if is_restart_held(rollout, binding):
+        return False
     if exceeds_max_services(case, binding) and not is_exempt_from(Gate.APPROVAL, binding):
         return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
@@ -371,6 +377,10 @@ def _can_send_rollback_now(case: AdmissionInput, rollout: ServiceRollout) -> boo
         ):
             return True
     return False
+
+
+def _hold_if_restart_may_harm(case: AdmissionInput, binding: Binding) -> Hold | None:
+    return hold_if_restart_may_harm(case.rollout, binding)
 
 
 def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | None:
@@ -550,6 +560,7 @@ ADMISSION_GATES = (
     _hold_if_release_failed,
     _hold_if_version_is_suspect_on_other_service,
     _hold_if_other_service_down,
+    _hold_if_restart_may_harm,  # before the window, so that an operator can act in time for it
     _hold_if_window_closed,
     _hold_retry_after_failed_start,
     _hold_if_drifted,

@@ -5,8 +5,8 @@ Say that `canary` is in the first wave and `api` in the second. `api` gets `db_v
 
 No wave waits for a job, a missing service, or a service without the secret. The bridge's own
 service comes last, whatever wave names it. Each secret has its own waves, and the replacement of an
-expiring credential ignores them. A service that cannot be scheduled delays later waves only until
-another service has baked on the version.
+expiring credential ignores them. A service that cannot be scheduled, or that a restart may harm,
+delays later waves only until another service has baked on the version.
 
 Even without waves, a job gets a candidate after the servers. A job's update starts no task that
 would try the version, so a bad value would make the job's next run fail.
@@ -21,6 +21,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.situations.placement import has_no_node_to_try_version_on
 from bridge.decide.services.observed import is_bridge_service
@@ -162,7 +163,10 @@ def _first_pending_wave(
     by_wave: dict[int, list[ServiceRollout]] = {}
     has_had_a_canary = version.baked_anywhere
     for rollout in users:
-        if has_had_a_canary and has_no_node_to_try_version_on(rollout, version):
+        if has_had_a_canary and (
+            has_no_node_to_try_version_on(rollout, version)
+            or is_restart_held(rollout, rollout.bindings[name])
+        ):
             continue
         if not _is_service_done_trying_version(rollout, version):
             by_wave.setdefault(wave_index_of(rollout.service.name, waves), []).append(rollout)

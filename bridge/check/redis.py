@@ -1,4 +1,4 @@
-"""Warns of rotations that would restart a database without changing its password."""
+"""Warns of rotations that would lock the clients out of a Redis server."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.versions.source import InvalidatedBy
 from bridge.setup.advice import Json
-from bridge.setup.databases import guess_server, settings_as_in_compose
+from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, settings_as_in_compose
 
 
-def check_for_database_server(
+def check_for_redis_server(
     service: Service, raw: Json, image: Json | None, secrets: tuple[DesiredSecret, ...]
 ) -> Iterator[Finding]:
-    """Warn if a service looks like a database, and takes a secret that may be its own password.
+    """Warn if a service looks like Redis, and takes a secret that may be its own password.
 
     Args:
         raw: The service as the engine lists it. A guard hides all that the guess rests on.
         image: Its image as the engine inspects it; None if that is not known.
     """
-    server = guess_server(settings_as_in_compose(raw["Spec"], image))
-    if server is None or service.runs_to_completion:
+    settings = settings_as_in_compose(raw["Spec"], image)
+    if service.runs_to_completion or not looks_like_redis(settings):
         return
     taken = [
         secret.name
@@ -31,7 +31,7 @@ def check_for_database_server(
         if _takes(service, secret) and secret.source.ending != InvalidatedBy.EXPIRY
     ]
     if taken:
-        yield Finding(Level.WARNING, service.name, server.warning(taken), gist=server.gist)
+        yield Finding(Level.WARNING, service.name, redis_warning(taken), gist=REDIS_GIST)
 
 
 def _takes(service: Service, secret: DesiredSecret) -> bool:

@@ -1,0 +1,206 @@
+"""A service that a restart may harm is held, and the others go on."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.check.restarts import check_for_harmful_restarts
+from bridge.model.configuration.desired import Rollout, ServiceRule
+from bridge.model.cycle.actions import Annotate, NoteState, RollService
+from bridge.model.reasons import Reason
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
+from bridge.model.stored.requests import Approval
+from bridge.model.swarm.restart_risks import RestartRisks
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import GOOD, ROLL, UNUSED
+from tests.support.builders import (
+    NOW,
+    actions_of,
+    desired_of,
+    document,
+    generation_secret,
+    leased,
+    leased_world,
+    life,
+    plan_of,
+    reference,
+    secret_of,
+    seen,
+    service_of,
+    task_of,
+    wanted,
+    world_of,
+)
+
+UPLOADS = RestartRisks(overlaps_on_mount=True)
+DATA = RestartRisks(overlaps_on_mount=True, seems_database=True)
+VAULT = RestartRisks(seems_vault=True)
+SET_UP = RestartRisks(seems_database=True, setup_files=frozenset({"/run/secrets/db"}))
+ALL = [UPLOADS, VAULT, SET_UP]
+
+FIRST = secret_of(1, labels={GOOD: timestamp(NOW - 9000)})
+RECORD = RollRecord(before=(reference("db_v1").recorded(),), index=9, at=timestamp(NOW - 50))
+OPEN = {f"{ROLL}id-srv": RECORD.write()}
+BAKED = {f"{ROLL}id-api": replace(RECORD, done=timestamp(NOW - 20)).write()}
+ROLLOUT = Rollout(bake=2.0, max_in_flight=5)
+
+
+def failure(by=QuarantineCause.FAILURE, service="id-srv"):
+    return {quarantine_label_name(service): Quarantine(by, timestamp(NOW - 30), "w").write()}
+
+
+def world(risks, labels=None, *, on=("db_v1",), tasks=None, others=(), newest=2, **swarm):
+    """Return a world whose second version has the labels; a task is its secret and its fields."""
+    service = service_of("srv", *on, restart_risks=risks, desired_tasks=0 if tasks == [] else 1)
+    if tasks is not None:
+        tasks = [task_of(service, name, number=n, **rest) for n, (name, rest) in enumerate(tasks)]
+    secrets = [FIRST, secret_of(2, labels=labels or {}), *map(secret_of, range(3, newest + 1))]
+    return world_of(document(newest), secrets, [service, *others], tasks, **swarm)
+
+
+def approved(state, *, ago=0, **terms):
+    version = next(v for v in state.swarm.versions if v.identity.version == 2).identity
+    approval = Approval(version=2, created=version.created, at=timestamp(NOW - ago), **terms)
+    return replace(state, swarm=replace(state.swarm, approvals={"db": approval}))
+
+
+def decide(state, **rollout):
+    return plan_of(desired_of("srv", rollout=replace(ROLLOUT, **rollout)), state)
+
+
+def rolled(plan):
+    return {u.service_name: s.to_name for u in actions_of(plan, RollService) for s in u.swaps}
+
+
+def is_held(plan):
+    holds = [hold for hold in plan.holds if hold.reason == Reason.RESTART_UNSAFE]
+    return bool(holds) and "srv" not in rolled(plan)
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_it_is_held_while_the_others_go_on(risks):
+    plan = decide(world(risks, others=[service_of("api", "db_v1")]))
+    assert is_held(plan)
+    assert rolled(plan) == {"api": "db_v2"}
+    assert "`rollout.services.srv.restart: safe`" in plan.conditions[0].message
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_its_version_stays_in_use(risks):
+    plan = decide(world(risks, BAKED, others=[service_of("api", "db_v2")]))
+    assert not any({GOOD, UNUSED} & note.put.keys() for note in actions_of(plan, Annotate))
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_restart_safe_ends_the_hold(risks):
+    rules = (ServiceRule("srv"), ServiceRule("s*", is_restart_safe=True))
+    assert rolled(decide(world(risks), services=rules)) == {"srv": "db_v2"}
+    assert is_held(decide(world(risks), services=(ServiceRule("api", is_restart_safe=True),)))
+
+
+def test_a_database_gets_any_other_file():
+    risks = replace(SET_UP, setup_files=frozenset({"/run/secrets/other"}))
+    assert rolled(decide(world(risks))) == {"srv": "db_v2"}
+
+
+def test_the_bridge_is_never_held():
+    state = world(UPLOADS, tasks=[("db_v1", {"container": "own"})], container="own")
+    assert rolled(decide(state)) == {"srv": "db_v2"}
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_only_an_approval_of_this_version_and_of_restarts_ends_the_hold(risks):
+    assert rolled(decide(approved(world(risks), restarts=True))) == {"srv": "db_v2"}
+    assert is_held(decide(approved(world(risks), all_waves=True)))
+    assert is_held(decide(approved(world(risks, newest=3), restarts=True)))
+
+
+@pytest.mark.parametrize(("on", "is_dropped"), [("db_v1", False), ("db_v2", True)])
+def test_the_approval_of_a_good_version_lasts_until_the_service_has_it(on, is_dropped):
+    state = approved(world(VAULT, {GOOD: timestamp(NOW - 99)}, on=[on]), restarts=True)
+    assert bool(actions_of(decide(state), NoteState)) == is_dropped
+
+
+@pytest.mark.parametrize(("ago", "passes"), [(60, False), (5, True)])
+def test_a_further_try_needs_a_further_approval(ago, passes):
+    state = approved(world(VAULT, failure(QuarantineCause.SUSPECT)), ago=ago, restarts=True)
+    assert is_held(decide(state)) != passes
+
+
+def test_a_held_suspect_keeps_the_version_from_no_other_service():
+    state = world(VAULT, failure(QuarantineCause.SUSPECT), others=[service_of("api", "db_v1")])
+    assert rolled(decide(state)) == {"api": "db_v2"}
+
+
+@pytest.mark.parametrize(
+    ("tasks", "passes"),
+    [
+        ([], True),
+        ([("db_v1", {"state": "failed", "desired_state": "shutdown"})], True),
+        ([("db_v1", {"lost": True})], True),
+        ([("db_v1", {"state": "starting"})], False),
+        ([("db_v1", {"state": "ready", "desired_state": "ready"})], False),
+        ([("db_v1", {"desired_state": "shutdown"})], False),
+    ],
+)
+def test_a_service_without_a_task_passes_unless_its_data_has_the_value(tasks, passes):
+    assert is_held(decide(world(DATA, tasks=tasks))) != passes
+    assert is_held(decide(world(VAULT, tasks=tasks))) != passes
+    assert is_held(decide(world(SET_UP, tasks=tasks)))
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_a_rollback_that_would_restart_a_task_is_held(risks):
+    assert is_held(decide(world(risks, failure(QuarantineCause.OPERATOR, ""), on=["db_v2"])))
+    failed = world(risks, OPEN | failure(), on=["db_v2"])
+    assert is_held(decide(failed))
+    assert rolled(decide(approved(failed, ago=60, restarts=True))) == {"srv": "db_v1"}
+
+
+@pytest.mark.parametrize("risks", ALL)
+def test_a_service_that_is_down_on_the_new_version_is_rolled_back(risks):
+    tasks = [("db_v2", {"state": "failed", "desired_state": "shutdown"})]
+    state = world(risks, OPEN | failure(), on=["db_v2"], tasks=tasks)
+    assert rolled(decide(state)) == {"srv": "db_v1"}
+
+
+def test_a_rollback_that_keeps_the_running_task_passes():
+    tasks = [("db_v1", {}), ("db_v2", {"state": "starting"})]
+    state = world(DATA, OPEN | failure(), on=["db_v2"], tasks=tasks)
+    assert rolled(decide(state)) == {"srv": "db_v1"}
+
+
+def test_a_database_that_has_lost_its_file_gets_the_value_that_it_had():
+    had = {f"{ROLL}id-srv": replace(RECORD, before=(), done=timestamp(NOW - 900)).write()}
+    service = service_of("srv", restart_risks=SET_UP)
+    secrets = [secret_of(1, labels={GOOD: timestamp(NOW - 800)} | had), secret_of(2)]
+    assert rolled(decide(world_of(document(2), secrets, [service], []))) == {"srv": "db_v1"}
+
+
+@pytest.mark.parametrize(("risks", "passes"), [(UPLOADS, True), (DATA, False), (VAULT, False)])
+def test_an_expiring_credential(risks, passes):
+    secrets = [generation_secret(1, age=5990), generation_secret(2, good=False)]
+    service = service_of("srv", "db_v1", restart_risks=risks)
+    state = leased_world(secrets, [service], {"db_v1": seen(life(5990, 10))})
+    plan = plan_of(desired_of(secrets=[leased("srv")]), state)
+    assert is_held(plan) != passes
+    reasons = {hold.reason for hold in (*plan.holds, *plan.notices)}
+    assert (Reason.FORCED_BY_EXPIRY if passes else Reason.LEASE_ENDING) in reasons
+
+
+@pytest.mark.parametrize(("labels", "on", "passes"), [(BAKED, "db_v2", True), ({}, "db_v1", False)])
+def test_a_held_canary_delays_the_next_wave_until_another_has_baked(labels, on, passes):
+    state = world(VAULT, labels, others=[service_of("api", on), service_of("web", "db_v1")])
+    assert ("web" in rolled(decide(state, waves=(("srv", "api"),)))) == passes
+
+
+@pytest.mark.parametrize("risks", [*ALL, DATA])
+@pytest.mark.parametrize("listed", [(), ("srv",)])
+def test_check_lists_it_and_offers_no_line_for_a_database_or_vault(risks, listed):
+    desired = desired_of(secrets=[wanted("db", *listed), wanted("other")])
+    swarm = world(risks, on=[] if listed else ["db_v1"], others=[service_of("api", "db_v1")]).swarm
+    warning, *lines = check_for_harmful_restarts(desired, swarm)
+    assert warning.where == "srv"
+    assert "other" not in warning.message
+    assert bool(lines) == (risks == UPLOADS)
+    assert not any(finding.gist for finding in (warning, *lines))  # `deploy` prints them whole
