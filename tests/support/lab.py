@@ -74,6 +74,7 @@ class Lab:
         self._processes: list[BridgeProcess] = []
         self._proxies: list[Proxy] = []
         self._starting: set[str] = set()
+        self._safe_restarts: Json = {}
         self._guard: GuardProcess | None = None
         self._may_refuse = False
         vault.mount_kv(self.mount)
@@ -217,6 +218,11 @@ class Lab:
             **self._settings,
             "secrets": self._secrets,
         }
+        if self._safe_restarts:
+            rules = self._safe_restarts | document["rollout"].get("services", {})
+            for name in self._safe_restarts:
+                rules[name] = rules[name] | {"restart": "safe"}
+            document["rollout"] = document["rollout"] | {"services": rules}
         # Write atomically, since a bridge may reload the file meanwhile.
         new = self.config.with_suffix(".new")
         new.write_text(yaml.dump(document, Dumper=yaml.CSafeDumper, sort_keys=False))
@@ -386,12 +392,14 @@ class Lab:
         }
 
     def service(self, name: str, *, runs: bool = True, **fields: Any) -> None:
-        """Create a service.
+        """Create a service. One with mounts gets `restart: safe`, since those hold only flags.
 
         Args:
             runs: Whether to wait for all its tasks before a bridge starts.
         """
         self.swarm.create_service(self.name(name), **fields)
+        if fields.get("Mounts"):
+            self._safe_restarts[self.name(name)] = {}
         if runs:
             self._starting.add(self.name(name))
 
