@@ -97,7 +97,7 @@ def convert(
     deploy`. For a file with `include` or `extends`, name the output of `docker compose config`.
 
     A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Secrets that
-    are left out, renamed in another way, or used by a database's own service are listed on stderr.
+    are left out or renamed in another way are listed on stderr.
 
     Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
     fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
@@ -214,9 +214,9 @@ def _read_running_stack(options: Options, name: str) -> Stack:
         raise click.UsageError(f"the swarm has no stack {name}; it has {present}")
     if is_guarded:
         say(
-            "The guard hides images, commands, mounts and secret drivers, so nothing warns of a"
-            " database's own service, of Redis, or of a plugin's secret. Look for them yourself, or"
-            " use the launcher on a manager.",
+            "The guard hides images, commands, mounts and secret drivers, so nothing warns of"
+            " Redis or of a plugin's secret. Look for them yourself, or use the launcher on a"
+            " manager.",
             err=True,
         )
     workers = {service.name for service in view.services if may_need_kind_setting(service, view)}

@@ -423,7 +423,8 @@ def approve(
     That is the version which Vault has now, and never a later one.
     Without NAME, approve every version that waits for approval.
 
-    With NAME and neither option, it also accepts a value that is held as `ContentDamaged`.
+    With NAME and neither option, it also accepts a value that is held as `ContentDamaged`. Once
+    the version waits for no other approval, it restarts the services held as `RestartUnsafe`.
     """
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)
 

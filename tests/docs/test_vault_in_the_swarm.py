@@ -176,7 +176,7 @@ def test_servers_are_tried_from_the_networks_of_the_stack_file(site):
     assert not site.has_leftovers()
 
 
-def test_a_rollout_that_sealed_vault_is_repeated_only_on_request(site):
+def test_vault_is_restarted_only_on_request(site):
     site.manager.edit("bridge.yaml", "  bake: 1s\n", "  bake: 1s\n  timeout: 60s\n")
     site.follow(CERTIFICATES, *steps(CERTIFICATES)[:3])
     eventually(lambda: "shop_tls_cert" in site.swarm.secret_names())
@@ -197,21 +197,14 @@ def test_a_rollout_that_sealed_vault_is_repeated_only_on_request(site):
     )
     unseal_task_on("shop_tls_cert_v1")
     site.swarm.wait_running("infra_store", 1)
-    assert "infra_store: it looks like a Vault" in " ".join(site.sh("vault-bridge check").split())
+    for command in ("check", "deploy --dry-run"):
+        assert "infra_store: RestartUnsafe" in site.sh(f"vault-bridge {command}")
 
     site.sh("vault-bridge rotate shop_tls")
-    eventually(lambda: site.vaults_certificate() == "shop_tls_cert_v2")
-    eventually(lambda: site.vaults_certificate() == "shop_tls_cert_v1")
-    unseal_task_on("shop_tls_cert_v1")
-    assert "waits for an operator" in " ".join(site.sh("vault-bridge status || true").split())
-    eventually(lambda: "shop_tls_cert_v3" in site.swarm.secret_names())
-    site.sh("! vault-bridge sync")  # it ends once the bridge has nothing left to do
-    status = " ".join(site.sh("vault-bridge status || true").split())
+    site.sh("until vault-bridge status shop_tls | grep RestartUnsafe; do sleep 5; done")
     assert site.vaults_certificate() == "shop_tls_cert_v1"
-    assert "waits for an operator" in status
-    assert "vault-bridge retry shop_tls" in status
 
-    site.sh("vault-bridge retry shop_tls")
-    unseal_task_on("shop_tls_cert_v3")
+    site.sh("vault-bridge approve shop_tls")
+    unseal_task_on("shop_tls_cert_v2")
     site.sh("until vault-bridge status shop_tls | grep Synced; do sleep 5; done")
     assert site.refusals() == []
