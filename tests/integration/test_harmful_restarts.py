@@ -157,6 +157,29 @@ def test_a_service_that_keeps_crashing_gets_the_new_value(lab, first):
     eventually(lambda: lab.swarm.references(lab.name("web"))["key"] == lab.name("key_v2"), 90)
 
 
+@pytest.mark.acceptance
+def test_a_leaked_credential_waits_and_a_revoked_one_does_not(lab, leased_database):
+    data = [{"Type": "volume", "Source": lab.name("data"), "Target": "/data"}]
+    lab.swarm.create_service(lab.name("api"), replicas=0, Mounts=data)
+    leased = leased_database()
+    lab.behind_guard()
+    lab.cli("sync", code=None)
+    docker(lab.swarm, "service", "scale", "--detach", f"{lab.name('api')}=1")
+    lab.swarm.wait_running(lab.name("api"), 1)
+    lab.start()
+    leased.settle_on(1)
+    leaked, before = leased.credential(), task_ids(lab, "api")
+
+    result = lab.run("rotate", lab.name("db"), "--now", "--wait=ended", code=3)
+    assert "RestartUnsafe" in result.stdout + result.stderr
+    assert leased.can_login(leaked)
+    assert task_ids(lab, "api") == before
+
+    lab.cli("rotate", lab.name("db"), "--revoke-first")
+    eventually(lambda: task_ids(lab, "api") != before, 60)
+    assert not leased.can_login(leaked)
+
+
 def test_check_and_adopt_print_the_lines_that_end_the_hold(lab):
     lab.behind_guard()
     hand_made = lab.name("key_v1")

@@ -48,7 +48,7 @@ def restart_harms(
 ) -> list[Harm]:
     """Return the harms of restarting a service with new content in the files ``targets``."""
     risks = service.restart_risks
-    if risks == NO_RISKS or service.is_job or desired.rollout.is_restart_safe(service.name):
+    if risks is NO_RISKS or service.is_job or desired.rollout.is_restart_safe(service.name):
         return []
     if swarm.own_task and swarm.own_task.service_id == service.id:
         return []  # the bridge, in a stack that `init` did not write
@@ -88,7 +88,7 @@ def services_harmed_by_rotation(
         adopted: Ids of further Docker secrets that are about to become versions of the secret.
     """
     for service in swarm.services:
-        if service.restart_risks == NO_RISKS:
+        if service.restart_risks is NO_RISKS:
             continue
         targets = _targets_of_secret(service, secret, desired.instance, swarm, adopted)
         if targets and (harms := restart_harms(service, targets, desired, swarm)):

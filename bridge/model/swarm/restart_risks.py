@@ -30,6 +30,7 @@ _DATABASE_IMAGE = re.compile(
 _DATA_FOLDER = re.compile(
     r"(/var/lib/(postgresql|mysql)|/data/db|/bitnami/(postgresql|mysql|mariadb|mongodb))(/|$)"
 )
+_DUMP_COMMAND = re.compile(r"\b(pg_dump|pg_dumpall|mysqldump|mariadb-dump|mongodump)\b")
 # The variables from which the official images, and Bitnami's, create a server's first users.
 _SETUP_VARIABLE = re.compile(
     r"(POSTGRES|POSTGRESQL|MYSQL|MARIADB|MONGO_INITDB|MONGODB)(_ROOT|_POSTGRES|_ADMIN)?"
@@ -43,8 +44,8 @@ _DATABASE_ADDRESS = re.compile(
 
 # Sockets, and the parts of a node that agents and log collectors mount. No task keeps data there.
 _NO_DATA = re.compile(
-    r".*\.sock(et)?|/(proc|sys)(/.*)?|(/dev|/run|/var/run)(/[^/]+)?|/etc/(localtime|timezone)"
-    r"|/var/lib/docker(/containers|/volumes)?|/var/log|/"
+    r".*\.sock(et)?|/(dev|proc|sys)(/.*)?|(/var)?/run(/[^/]+)?|/etc/(localtime|timezone|hostname)"
+    r"|/var/lib/docker(/containers|/volumes)?|/var/log|/lib/modules|/"
 )
 
 
@@ -146,8 +147,12 @@ def _image_name(container: Json) -> str:
     return str(container.get("Image")).partition("@")[0].rpartition("/")[2].partition(":")[0]
 
 
+def _command_line(container: Json) -> str:
+    return " ".join([*(container.get("Command") or ()), *(container.get("Args") or ())])
+
+
 def _seems_vault(name: str, container: Json, variables: Mapping[str, str]) -> bool:
-    command = " ".join([*(container.get("Command") or ()), *(container.get("Args") or ())])
+    command = _command_line(container)
     if _VAULT_SERVER.search(command):
         return True
     if _VAULT_CLIENT.search(command):
@@ -158,14 +163,19 @@ def _seems_vault(name: str, container: Json, variables: Mapping[str, str]) -> bo
 
 
 def _seems_database(container: Json, variables: Mapping[str, str]) -> bool:
-    mounts = writable_mounts(container)
+    image, mounts = _image_name(container), writable_mounts(container)
+    # Clients use the servers' variables too, and add an address. That alone rules out no server,
+    # since a stack may give all its services one set of variables.
+    has_address = any(map(_DATABASE_ADDRESS.fullmatch, variables))
+    if has_address and "backup" in image:
+        return False  # it may even mount the server's volume
     if any(_DATA_FOLDER.match(mount.get("Target") or "") for mount in mounts):
         return True
-    if _DATABASE_IMAGE.search(_image_name(container)):
+    if _DUMP_COMMAND.search(_command_line(container)):
+        return False  # backups use the server's image too
+    if _DATABASE_IMAGE.search(image):
         return True
-    # Clients such as Nextcloud use the servers' variables too, and add an address.
-    is_client = any(map(_DATABASE_ADDRESS.fullmatch, variables))
-    return bool(mounts) and not is_client and any(map(_SETUP_VARIABLE.fullmatch, variables))
+    return bool(mounts) and not has_address and any(map(_SETUP_VARIABLE.fullmatch, variables))
 
 
 def _setup_files(container: Json, variables: Mapping[str, str]) -> frozenset[str]:

@@ -89,12 +89,21 @@ def test_vault(name, container, expected):
         ("nextcloud", [PASSWORD, "POSTGRES_HOST=db"], "/var/www/html", False),
         ("own", [PASSWORD, "SHOP_DB_HOST=db"], "/uploads", False),
         ("own", [PASSWORD], None, False),
+        ("postgres-backup-local", [PASSWORD, "POSTGRES_HOST=db"], "/var/lib/postgresql", False),
+        ("postgres-with-backup", [PASSWORD], "/var/lib/postgresql", True),
     ],
 )
 def test_a_file_that_only_the_first_set_up_reads(image, variables, target, expected):
     mounts = [volume(target=target)] if target else []
     files = risks_of(Image=image, Env=variables, Mounts=mounts).setup_files
     assert files == ({"/run/secrets/pw"} if expected else set())
+
+
+@pytest.mark.parametrize(("target", "expected"), [("/backup", False), ("/var/lib/mysql", True)])
+def test_a_dump_with_the_servers_image(target, expected):
+    command = ["sh", "-c", "while true; do mysqldump -h db; done"]
+    risks = risks_of(Image="mysql", Args=command, Mounts=[volume(target=target)])
+    assert risks.seems_database == expected
 
 
 def test_a_secret_outside_the_usual_folder():
