@@ -480,7 +480,7 @@ def why_no_room_for_task(spec: Json, nodes: Iterable[Json]) -> str:
     is_global = "Global" in spec["Mode"]
     remedy = "set `update_config: {order: stop-first}`"
     # A global service fills any new node. With a writable mount, two tasks would share data.
-    if not (is_global or writable_mounts(spec["TaskTemplate"]["ContainerSpec"])):
+    if not (is_global or writable_mounts(spec["TaskTemplate"].get("ContainerSpec", {}))):
         remedy += ", or add a node"
     if ports and fitting <= tasks:
         return (

@@ -438,8 +438,11 @@ class Operator:
             )
         view, fresh = self._read_vault_then_swarm(name)
         # Without a limit it can mean nothing else, even if no poll has seen the value yet.
-        is_for_damage = is_plain and self._desired.max_services is None
-        is_for_damage = is_for_damage and self._may_have_damaged_version(name, view, fresh)
+        is_for_damage = (
+            is_plain
+            and self._desired.max_services is None
+            and self._may_have_damaged_version(name, view, fresh)
+        )
         held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
         if is_plain and not (is_for_damage or restarts):
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
@@ -476,11 +479,8 @@ class Operator:
             _approval_message(n, approval, view, self._spelling)
             for n, approval in approvals.items()
         ]
-        if held and approvals[name].restarts:
-            lines.append(f"That restarts {', '.join(held)}, although a restart may do harm.")
-        elif held:
-            again = self._spelling.command("approve", name)
-            lines.append(f"A restart may harm {', '.join(held)}. That needs a further {again}.")
+        if held:
+            lines.append(_restart_message(name, approvals[name], held, self._spelling))
         self.expected = [
             ExpectedVersion(secret=n, version=approval.version, created=approval.created)
             for n, approval in approvals.items()
@@ -869,6 +869,15 @@ def _approval_message(
         resume = spelling.resume(name, view.pauses)
         line += f". It is {encode.line(pause.text)}. No service is rolled before {resume}"
     return f"{line}."
+
+
+def _restart_message(
+    name: str, approval: Approval, services: Sequence[str], spelling: RequestChannel
+) -> str:
+    names = ", ".join(services)
+    if approval.restarts:
+        return f"That restarts {names}, although a restart may do harm."
+    return f"A restart may harm {names}. That needs a further {spelling.command('approve', name)}."
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:
