@@ -81,7 +81,7 @@ def test_servers_pairs_and_a_stacks_file_are_warned_of():
         service("web", "site_crt_v2", "site_key_v1"),
         pw={"Labels": {STACK_LABEL: "shop"}, "Templating": {"Name": "golang"}},
     )
-    assert {note.file for note in result.notes} == {"pg", "cache", "web", "pw"}
+    assert {note.file for note in result.notes} == {"cache", "web", "pw"}
     assert result.secrets["pw"]["template_driver"] == "golang"
 
 
