@@ -293,6 +293,7 @@ class Operator:
             lines.append(f"Version {unmirrored[0].version}, which no service has, is set aside.")
         if is_unchecked and self._read_vault:
             lines.append(_warning_for_rollback_without_vault(name, request, fresh))
+        lines += self._warnings_of_held_services(name, view)
         identity = target.identity
         self.expected = [
             ExpectedVersion(secret=name, version=identity.version, created=identity.created)
@@ -392,7 +393,17 @@ class Operator:
                 " or until the credential in use expires; `--revoke-first` does not wait."
                 f" `vault-bridge approve {name} --outside-windows` lets it begin now."
             )
+        reply = "\n".join((reply, *self._warnings_of_held_services(name, view)))
         return self._submit_request(name, request, versions, view, reply)
+
+    def _warnings_of_held_services(self, name: str, view: SwarmView) -> Iterator[str]:
+        """Yield a sentence if services may not follow a command, since a restart may harm them."""
+        for secret in self._named_secret_or_all_in_use(name, view):
+            if held := services_awaiting_restart(secret, None, self._desired, view):
+                yield (
+                    f"A restart may harm {', '.join(held)}, which may be held as `RestartUnsafe`."
+                    f" `vault-bridge status {name}` then gives the next steps."
+                )
 
     def resync(self, name: str, why: str) -> str:
         """Request that the current version is recreated with the present configuration.

@@ -170,7 +170,7 @@ def test_a_leaked_credential_waits_and_a_revoked_one_does_not(lab, leased_databa
     leased.settle_on(1)
     leaked, before = leased.credential(), task_ids(lab, "api")
 
-    result = lab.run("rotate", lab.name("db"), "--now", "--wait=ended", code=3)
+    result = lab.run("rotate", lab.name("db"), "--now", "--wait=ended", "--timeout=10s", code=3)
     assert "RestartUnsafe" in result.stdout + result.stderr
     assert leased.can_login(leaked)
     assert task_ids(lab, "api") == before

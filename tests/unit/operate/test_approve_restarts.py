@@ -78,7 +78,8 @@ def test_a_rollback_needs_an_approval_of_its_own(is_deleted):
     stack = StackWithDatabase()
     stack.rotate("p2")
     stack.approve()
-    stack.ask("rollback", 1)
+    operator = Operator(stack.swarm, stack.desired, clock=stack.clock)
+    assert "RestartUnsafe" in operator.rollback("db", 1, "")
     stack.seconds_pass(60)
     assert [stack.value_of(name) for name in NAMES] == ["p2", "p1", "p1"]
     if is_deleted:
