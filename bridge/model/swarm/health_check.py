@@ -21,14 +21,25 @@ def seconds_until_health_check_fails(container: Mapping[str, Any]) -> float:
 
     The time counts from the last probe that passed. Each later probe may hang until its timeout,
     for example while it waits for a database. The start period does not count, since it ends when a
-    probe first passes. The result is 0 without a health check.
+    probe first passes. The result is 0 if the spec has no health check.
 
     Args:
         container: A ``ContainerSpec``. Timings without a test apply to the image's test.
     """
     check = container.get("Healthcheck") or {}
-    test = check.get("Test") or []
-    if test[:1] == ["NONE"] or not (test or any(map(check.get, TIMINGS))):
+    if not (check.get("Test") or any(map(check.get, TIMINGS))):
+        return 0.0
+    return seconds_until_any_health_check_fails(container)
+
+
+def seconds_until_any_health_check_fails(container: Mapping[str, Any]) -> float:
+    """Return ``seconds_until_health_check_fails`` for the spec's check, or else for the image's.
+
+    Swarm's API does not show the image, so it is assumed to have a check with the engine's default
+    timings. The result is 0 only if the spec disables the check.
+    """
+    check = container.get("Healthcheck") or {}
+    if (check.get("Test") or [])[:1] == ["NONE"]:
         return 0.0
     one_probe = (check.get("Interval") or _INTERVAL) + (check.get("Timeout") or _TIMEOUT)
     all_probes = (check.get("Retries") or _RETRIES) * one_probe
