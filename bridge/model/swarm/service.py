@@ -188,6 +188,8 @@ class Service:
         looks_like_server: Whether a health check or a published port marks it as a server.
         unhealthy_after: The most seconds that its spec's health check needs to stop a task that was
             healthy; 0 without a check.
+        may_be_unhealthy_after: ``unhealthy_after``, or else the seconds assumed for a check in its
+            image; 0 if the spec disables the check.
         start_period: The health check's start period in seconds. Stopping a task that was never
             healthy takes that much longer than ``unhealthy_after``.
         probe_interval: The seconds between two probes of the health check.
@@ -250,6 +252,7 @@ class Service:
     stops_first: bool = False
     constraints: tuple[str, ...] = ()
     unhealthy_after: float = 0.0
+    may_be_unhealthy_after: float = 0.0
     forced_template_hash: str = ""
     start_period: float = 0.0
     probe_interval: float = 0.0

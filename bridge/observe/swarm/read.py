@@ -50,6 +50,7 @@ from bridge.model.swarm.finished_tasks import (
 from bridge.model.swarm.health_check import (
     first_probe_delay,
     probe_interval,
+    seconds_until_any_health_check_fails,
     seconds_until_health_check_fails,
     start_period,
 )
@@ -556,6 +557,9 @@ def _parse_service(raw: Json) -> Service | None:
         always_restarts=_restarts_after_exit_code_zero(spec, restart),
         looks_like_server=_has_health_check_or_published_port(spec),
         unhealthy_after=seconds_until_health_check_fails(spec["TaskTemplate"]["ContainerSpec"]),
+        may_be_unhealthy_after=seconds_until_any_health_check_fails(
+            spec["TaskTemplate"]["ContainerSpec"]
+        ),
         probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
         first_probe_delay=first_probe_delay(spec["TaskTemplate"]["ContainerSpec"]),
         start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
