@@ -25,12 +25,12 @@ def check_bake(
     container = raw["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
     check = health_check_of(container, image) or container.get("Healthcheck")
     needed = seconds_until_health_check_fails({**container, "Healthcheck": check})
-    bake = max(rollout.bake_and_proof_seconds(service.unhealthy_after), service.monitor)
+    bake = max(rollout.bake_and_proof_seconds(service.may_be_unhealthy_after), service.monitor)
     if service.runs_to_completion or needed <= bake:
         return
     if rollout.bake < DEFAULT_BAKE:
         remedy = "raise `rollout.bake`"
-        if needed <= service.unhealthy_after:
+        if needed <= service.may_be_unhealthy_after:
             remedy += " or remove it"
     else:
         remedy = "repeat the image's `interval`, `timeout` and `retries` in its `healthcheck`"

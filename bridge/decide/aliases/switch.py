@@ -123,11 +123,8 @@ def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> I
             service_id
         ):
             continue
-        limit = (
-            max(context.rollout.bake_and_proof_seconds(service.unhealthy_after), service.monitor)
-            + context.rollout.timeout
-        )
-        if trial.earlier > limit:
+        proof = context.rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
+        if trial.earlier > max(proof, service.monitor) + context.rollout.timeout:
             message = (
                 f"deploys send {service.name} back to the alias before it is verified on"
                 f" {newest.docker_name}: stop them for one rollout"

@@ -3,7 +3,8 @@
 Say that ``rollout.bake`` is 30 s, and the health check of `api` needs 90 s to fail. All tasks must
 stay up on `db_v2` for 30 s: the *bake*. After that, the other secrets of `api` may be rolled out.
 But the rollout of `db_v2` stays open until one task has been up for 90 s: the *proof*. For a
-worker, the proof is one whole run. The uptimes of several tasks never add up to a proof.
+worker, the proof is one whole run. The uptimes of several tasks never add up to a proof. If the
+spec neither has nor disables a health check, the image is assumed to have one.
 
 The bake begins when all tasks are up, so it overlaps Swarm's ``monitor``. It never ends before
 Swarm has finished the update. The proof counts from a task's start, or from the latest failure if
@@ -79,11 +80,12 @@ def proof_deadline_of(
     up_since = min(watch.up_since.values(), default=watch.since)
     proofs = [ProofDeadline()]
 
-    if settings.health_proof_outlasts_bake(service.unhealthy_after):
+    if settings.health_proof_outlasts_bake(service.may_be_unhealthy_after):
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
-        cause = f"its health check may need {service.unhealthy_after:g} s to find a fault"
-        proofs.append(_proof_deadline_for_uptime(began + service.unhealthy_after, cause))
+        check = "its health check" if service.unhealthy_after else "a health check in its image"
+        cause = f"{check} may need {service.may_be_unhealthy_after:g} s to find a fault"
+        proofs.append(_proof_deadline_for_uptime(began + service.may_be_unhealthy_after, cause))
 
     shortest = min_seconds_of_normal_run(runs.usual)
     if runs.usual <= settings.timeout and shortest > settings.bake:

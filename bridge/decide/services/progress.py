@@ -379,7 +379,7 @@ def _with_new_task_failures(
     with 0.
     """
     now = watch.looked
-    has_proof = settings.health_proof_outlasts_bake(service.unhealthy_after)
+    has_proof = settings.health_proof_outlasts_bake(service.may_be_unhealthy_after)
     # A machine that dies takes its tasks with it, which is no evidence against the version.
     new_failures = progress.failed - before.failed - watch.lost
     for task in progress.starts.tasks:

@@ -126,7 +126,7 @@ def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: C
     """
     if version.has_baked(service.id):
         return False
-    if context.rollout.health_proof_outlasts_bake(service.unhealthy_after):
+    if context.rollout.health_proof_outlasts_bake(service.may_be_unhealthy_after):
         return True
     return (
         run_seconds_needed_for_proof(

@@ -326,7 +326,7 @@ def _exclude_already_baked_changes(
     """
     settings = rollout.context.rollout
     latest = max(rollout.status.changes, key=lambda change: change.record.index).record
-    has_proof = settings.health_proof_outlasts_bake(rollout.service.unhealthy_after)
+    has_proof = settings.health_proof_outlasts_bake(rollout.service.may_be_unhealthy_after)
     # A failed health check is what their proof was meant to detect, so it counts against them.
     tasks = rollout.observed.progress.starts.tasks
     was_stopped = any(task.exited_with_0 or task.was_unhealthy for task in tasks)
