@@ -4,11 +4,12 @@ import pytest
 
 from bridge.check.bake import check_bake
 from bridge.model.configuration.desired import Rollout
-from bridge.model.swarm.health_check import seconds_until_health_check_fails
+from bridge.model.swarm.health_check import seconds_until_any_health_check_fails
 from tests.support.builders import service_of
 
 DEFAULTS = {"Test": ["CMD", "probe"]}
 QUICK = {"Interval": 2 * 10**9, "Timeout": 10**9, "Retries": 2}
+SLOW = {"Retries": 10}
 
 
 @pytest.mark.parametrize(
@@ -19,15 +20,19 @@ QUICK = {"Interval": 2 * 10**9, "Timeout": 10**9, "Retries": 2}
         (DEFAULTS, None, Rollout(bake=29.0), "`rollout.bake` or remove it"),
         (DEFAULTS, None, Rollout(timeout=60.0), None),
         (DEFAULTS | QUICK, None, Rollout(bake=29.0), None),
-        (None, DEFAULTS, Rollout(), "in its `healthcheck`"),
-        (None, DEFAULTS, Rollout(bake=29.0), "`rollout.bake`"),
+        (None, DEFAULTS, Rollout(), None),
+        (None, DEFAULTS, Rollout(bake=29.0), "`rollout.bake` or remove it"),
+        (None, DEFAULTS | SLOW, Rollout(), "in its `healthcheck`"),
+        (None, DEFAULTS | SLOW, Rollout(bake=29.0), "`rollout.bake`"),
         ({"Retries": 3}, DEFAULTS, Rollout(), None),
         ({"Test": ["NONE"]}, DEFAULTS, Rollout(), None),
     ],
 )
 def test_a_short_bake_gets_the_remedy_that_lengthens_it(in_spec, in_image, rollout, remedy):
     container = {"Healthcheck": in_spec}
-    service = service_of("api", unhealthy_after=seconds_until_health_check_fails(container))
+    service = service_of(
+        "api", may_be_unhealthy_after=seconds_until_any_health_check_fails(container)
+    )
     raw = {"Spec": {"TaskTemplate": {"ContainerSpec": container}}}
     findings = list(check_bake(service, raw, {"Config": {"Healthcheck": in_image}}, rollout))
     assert [finding.message.endswith(remedy) for finding in findings] == [True] * bool(remedy)

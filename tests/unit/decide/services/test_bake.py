@@ -28,7 +28,7 @@ def newest(shop):
 
 def seconds_up_when_good(shop):
     """Let the rollout end, and return for how long its task had run by then."""
-    for _ in range(100):
+    for _ in range(220):
         shop.seconds_pass(1)
         if newest(shop).good and newest(shop).identity.version == 2:
             break
@@ -37,11 +37,24 @@ def seconds_up_when_good(shop):
     return parse_seconds(newest(shop).good) - task.seen
 
 
-@pytest.mark.parametrize(("bake", "monitor"), [(30, 30), (30, 5), (5, 30)])
+@pytest.mark.parametrize(("bake", "monitor"), [(29, 29), (29, 5), (5, 29)])
 def test_a_version_is_good_after_the_longer_of_bake_and_monitor(bake, monitor):
     shop = shop_with(bake, monitor)
     shop.vault.write("db", "p2")
-    assert 30 <= seconds_up_when_good(shop) <= 33
+    assert 29 <= seconds_up_when_good(shop) <= 32
+
+
+@pytest.mark.parametrize(("check", "seconds"), [(None, 190), ({"Test": ["NONE"]}, 30)])
+def test_the_image_is_assumed_to_have_a_health_check_unless_the_spec_disables_it(check, seconds):
+    shop = shop_with(bake=30, monitor=5)
+    if check:
+        shop.swarm.edit(
+            shop.service,
+            lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Healthcheck=check),
+        )
+        shop.seconds_pass(10)
+    shop.vault.write("db", "p2")
+    assert seconds <= seconds_up_when_good(shop) <= seconds + 3
 
 
 def test_no_version_is_good_while_swarm_has_yet_to_finish_the_update():

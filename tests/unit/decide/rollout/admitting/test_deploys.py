@@ -54,7 +54,7 @@ def test_it_does_not_wait_while_its_own_tasks_fail():
 
 @pytest.mark.parametrize("verify", [(), (Probe(services="*", http="http://{service}/"),)])
 def test_a_bake_between_deploys_does_not_replace_the_verification(verify):
-    stack = Stack(bake=30.0, max_in_flight=3)
+    stack = Stack(bake=29.0, max_in_flight=3)
     stack.desired = replace(stack.desired, verify=verify)
     stack.refuted.update(stack.ids)
     stack.write("p2")

@@ -48,7 +48,7 @@ def with_an_alias(history=5):
     shop.cycles_come_to_rest()
     shop.deploy_from_alias()
     shop.seconds_pass(20)
-    shop.configure_rollout(bake=30.0)
+    shop.configure_rollout(bake=29.0)  # no proof beyond the bake
     shop.swarm.keep_history(history)
     shop.events.clear()
     return shop

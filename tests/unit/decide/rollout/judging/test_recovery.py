@@ -184,7 +184,7 @@ def test_a_rollback_that_swarm_undoes_stops_no_task_once_the_database_is_back(se
     scene.swarm.rejected.remove("db2")
     scene.until(lambda: scene.up == ["db2"], 60)
     (task,) = scene.running(scene.api)
-    scene.until(lambda: scene.version(2).good, 150)
+    scene.until(lambda: scene.version(2).good, 310)
     assert scene.running(scene.api) == [task]
 
 
