@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.credentials.usable import credential_kept_for_confirmation
 from bridge.decide.status.refusals import refused_write_blocking_next_version
 from bridge.decide.versions.prune import why_still_needed
 from bridge.model.advice.spelling import RequestChannel
@@ -157,7 +158,8 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
     """Return the revocations of former credentials that a command waits for; None if none is left.
 
     Former credentials are revoked once the newest credential is good, or once all services that
-    have the newest are scaled to 0. A secret that no service uses waits for neither.
+    have the newest are scaled to 0. A secret that no service uses waits for neither. Nor does a
+    command wait for the last credential that worked, which stays until a successor is confirmed.
 
     Args:
         versions: The mirrored versions of a secret, newest first.
@@ -173,7 +175,8 @@ def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> 
         generations = [v for v in generations if not _is_kept_until_another_is_good(v)]
     if settled is None:
         return _pending_work_from_text("all services to stay up on the new credential")
-    return _pending_revocations_before(settled, generations, swarm)
+    kept = credential_kept_for_confirmation(valid, swarm)
+    return _pending_revocations_before(settled, [v for v in generations if v != kept], swarm)
 
 
 def _pending_revocations_before(
@@ -218,7 +221,8 @@ def has_credentials_of_one_user(name: str, plan: Plan) -> bool:
 def still_valid_former_generations(condition: Condition) -> list[int]:
     """Return the numbers of the older generations that still have a valid lease.
 
-    A finished rotation normally leaves none. One remains if services were rolled back to it.
+    A finished rotation normally leaves none. One remains if services were rolled back to it, or
+    have not confirmed its successor.
     """
     newest = condition.vault_version or 0
     return [lease.version for lease in condition.leases if lease.version < newest]

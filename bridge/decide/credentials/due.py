@@ -22,11 +22,18 @@ from bridge.decide.credentials.crashes import why_crashes_call_for_reissue
 from bridge.decide.credentials.orphaned_users import is_revocation_awaiting_role_fix
 from bridge.decide.credentials.shared_user import are_leases_of_one_user
 from bridge.decide.credentials.stage import Generation, forced_rotation_time, generation_of
-from bridge.decide.credentials.usable import is_rolled_back_by_operator, usable_generations
+from bridge.decide.credentials.usable import (
+    credential_kept_for_confirmation,
+    is_rolled_back_by_operator,
+    usable_generations,
+)
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
 from bridge.decide.versions.failing import is_stalled_by_crashes
 from bridge.decide.versions.target import SecretTarget
+from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.window import Window, next_window_opening
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -271,6 +278,8 @@ def _is_rotation_unfinished(
     has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:
+        kept = credential_kept_for_confirmation([g.mirror for g in usable], swarm)
+        former = [version for version in former if version != kept]
         former = _former_versions_that_delay_next_rotation(former, newest, context)
     # The newest generation has yet to prove itself.
     if not newest.is_rollout_complete:
@@ -291,6 +300,24 @@ def _is_rotation_unfinished(
     if has_third_user:
         former = [version for version in former if not swarm.is_only_on_down_nodes(version.id)]
     return bool(former)
+
+
+def hold_for_last_working_role(live: Sequence[Generation], swarm: SwarmView) -> Hold | None:
+    """Return a hold if a static pair's next rotation would invalidate the last working password."""
+    newest = live[0].mirror
+    kept = credential_kept_for_confirmation([generation.mirror for generation in live], swarm)
+    if kept is None or newest.identity.source.ending != InvalidatedBy.ROTATION:
+        return None
+    message = (
+        f"a new credential needs the role of {kept.docker_name}, which is the last that worked."
+        f" No task has confirmed {newest.docker_name}"
+    )
+    rotate_now = Shell(("vault-bridge", "rotate", newest.secret, "--now"))
+    steps = (
+        Step("scale its services up, or give them a `kind`, and let a task work"),
+        Step(f"give up the password of {kept.docker_name}", rotate_now),
+    )
+    return Hold(secret=newest.secret, reason=Reason.RETIRING, message=message, steps=steps)
 
 
 SCHEDULE_TOLERANCE = 30.0

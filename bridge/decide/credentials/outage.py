@@ -92,7 +92,7 @@ def _may_still_be_rolled_out(version: SecretVersion, swarm: SwarmView) -> bool:
     if version.is_quarantined_for_all:
         return False
     for other in swarm.versions_of(version.instance, version.secret):
-        if version.order < other.order and other.is_rollout_complete and not other.quarantined:
+        if version.order < other.order and other.is_proved and not other.quarantined:
             return False
     return True
 

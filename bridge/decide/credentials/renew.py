@@ -346,9 +346,9 @@ def _renewals_and_next_step(
     ending = generation.mirror.identity.source.ending
     unrenewable_expiry = _expiry_if_not_renewable(generation)
     if not newest:
-        return NextStep(
-            f"its {_CREDENTIAL_NAMES[ending]} is kept until no task uses it", decision=decision
-        )
+        is_used = generation.mirror.id in context.swarm.used_secret_ids
+        until = "no task uses it" if is_used else "a newer one is confirmed"
+        return NextStep(f"its {_CREDENTIAL_NAMES[ending]} is kept until {until}", decision=decision)
     if due:
         moments = (due.at, due.forced_at)
         decision += Decision(wake=tuple(at for at in moments if at and at > now))

@@ -5,8 +5,9 @@ Say that `db_v4` is good, and the last task with `db_v3` has stopped. The bridge
 bridge dies. The bridge confirms the expiry before it revokes the custody token and removes the
 Docker secret. If Vault cannot shorten a credential, the bridge revokes it after the grace.
 
-If all services of `db_v4` are scaled to 0, `db_v3` is retired although `db_v4` is not yet good,
-because those services may stay at 0 for ever.
+The last credential that worked stays valid until a successor is confirmed (I4). That may never
+happen, if services are of unknown kind or scaled to 0. So rotations go on meanwhile, and each
+retires the unconfirmed credential that it replaces.
 
 A credential whose Docker secret and alias were removed is retired once it is unused, since no
 service could return to it.
@@ -23,6 +24,7 @@ from bridge.decide.credentials.usable import (
     has_generation_failed,
     is_rolled_back_by_operator,
     is_suspect,
+    last_working_credential,
 )
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.versions.target import SecretTarget
@@ -82,7 +84,7 @@ _WHY_INVALID_MESSAGES = {
 
 
 def ids_safe_to_retire(
-    name: str, target: SecretTarget | None, generations: Iterable[Generation], context: Context
+    name: str, target: SecretTarget | None, generations: Sequence[Generation], context: Context
 ) -> frozenset[str]:
     """Return the ids of the generations that are unused, and will never be needed again.
 
@@ -109,7 +111,15 @@ def ids_safe_to_retire(
         return frozenset()
     rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
-    return _obsolete_or_surplus_generation_ids(candidates, alive, target, swarm)
+    valid_ids = {g.mirror.id for g in generations if not g.is_retired_or_lost}
+    last_working = last_working_credential(v for v in target.all_versions if v.id in valid_ids)
+    obsolete = frozenset(
+        version.id
+        for version in candidates
+        if version != last_working and _is_unused_generation_obsolete(version, alive, target, swarm)
+    )
+    unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
+    return obsolete | _ids_over_limit_of_unused_credentials(unused_valid, last_working, target)
 
 
 def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
@@ -122,39 +132,24 @@ def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
     return swarm.pending_request(RequestCommand.FORGET, version.secret) is not None
 
 
-def _obsolete_or_surplus_generation_ids(
-    candidates: Sequence[SecretVersion],
-    alive: Sequence[SecretVersion],
-    target: SecretTarget,
-    swarm: SwarmView,
-) -> frozenset[str]:
-    obsolete = frozenset(
-        v.id for v in candidates if _is_unused_generation_obsolete(v, alive, target, swarm)
-    )
-    unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
-    return obsolete | _ids_over_limit_of_unused_credentials(unused_valid, alive, target)
-
-
 def _ids_over_limit_of_unused_credentials(
-    unused_valid: Iterable[SecretVersion], alive: Sequence[SecretVersion], target: SecretTarget
+    unused_valid: Iterable[SecretVersion], last_working: SecretVersion | None, target: SecretTarget
 ) -> frozenset[str]:
     """Return the ids of the valid but unused generations beyond ``MAX_UNUSED_CREDENTIALS``.
 
     Two generations are always kept. One is the newest that services may get. The other is the
-    newest good one, even if it comes from a former role: a good credential stays valid until a
-    newer one is good (I4).
+    last that worked, even if it comes from a former role (I4).
 
     The limit does not apply to credentials that somebody else issues and writes to KV, since the
     bridge could not replace them.
     """
     if not target.secret.leased:
         return frozenset()
-    last_good = next((v for v in target.all_versions if v.is_rollout_complete and v in alive), None)
     ranked = sorted(
         unused_valid,
         key=lambda v: (
             v != target.newest_usable,
-            v != last_good,
+            v != last_working,
             is_rolled_back_by_operator(v),
             not v.is_rollout_complete,
         ),
@@ -196,7 +191,7 @@ def _is_unused_generation_obsolete(
         return _is_former_source_credential_obsolete(version, target, swarm)
     newer = [v for v in alive if version.order < v.order and v in target.mirrors]
     # A newer generation is good and no operator rolled it back. Or all its services are scaled
-    # to 0: they need no rollback target, and may stay at 0 for ever.
+    # to 0, and may stay so for ever.
     if any(
         _is_good_or_scaled_to_zero(other, target, swarm) and not is_rolled_back_by_operator(other)
         for other in newer

@@ -15,6 +15,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 
 
@@ -208,6 +209,46 @@ def is_suspect(version: SecretVersion) -> bool:
 def is_rolled_back_by_operator(version: SecretVersion) -> bool:
     """Return whether an operator has quarantined a generation, for any service."""
     return bool(version.quarantines(QuarantineCause.OPERATOR))
+
+
+def last_working_credential(valid: Iterable[SecretVersion]) -> SecretVersion | None:
+    """Return the last credential that worked, which stays valid until a successor is confirmed.
+
+    That is the newest confirmed one. A service of unknown kind may never have confirmed any, and
+    the oldest good one is then the likeliest to work. The result is None if none is good.
+
+    Args:
+        valid: A secret's generations that are neither retired nor lost, newest first.
+    """
+    good = []
+    for version in sorted(valid, key=is_rolled_back_by_operator):
+        if version.is_gone or (version.leased and version.leased.at_once):
+            continue  # no service can return to it, or an operator wants it revoked
+        if version.is_proved:
+            return version
+        if version.is_rollout_complete:
+            good.append(version)
+    return min(good, key=lambda v: (is_rolled_back_by_operator(v), v.order), default=None)
+
+
+def credential_kept_for_confirmation(
+    valid: Sequence[SecretVersion], swarm: SwarmView
+) -> SecretVersion | None:
+    """Return the last credential that worked, if a rollout has replaced it without a confirmation.
+
+    The confirmation may never come, since the services are of unknown kind or scaled to 0.
+
+    Args:
+        valid: A secret's generations that are neither retired nor lost, newest first.
+    """
+    kept = last_working_credential(valid)
+    if kept is None or kept == valid[0]:
+        return None
+    if kept.id in swarm.used_secret_ids or kept.id in swarm.rollback_target_ids:
+        return None
+    newest = valid[0]
+    is_rolled_out = newest.is_rollout_complete or swarm.is_used_only_at_zero_tasks(newest.id)
+    return kept if is_rolled_out else None
 
 
 def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
