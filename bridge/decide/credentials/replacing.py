@@ -20,6 +20,7 @@ from bridge.decide.credentials import losses
 from bridge.decide.credentials.crashes import crashes_persist_after_reissue
 from bridge.decide.credentials.due import (
     RotationSchedule,
+    hold_for_last_working_role,
     idle_role_rotation_of,
     is_retry_requested_in_vault,
     pending_rotate_on_request,
@@ -221,7 +222,8 @@ def _may_have_leaked_and_proof_is_overdue(newest: SecretVersion, context: Contex
         return False
     users = context.swarm.services_by_secret.get(newest.id, ())
     is_long = any(
-        settings.bake_and_proof_seconds(user.unhealthy_after) > settings.timeout for user in users
+        settings.bake_and_proof_seconds(user.may_be_unhealthy_after) > settings.timeout
+        for user in users
     )
     return is_long and context.now >= newest.created + settings.timeout
 
@@ -296,7 +298,9 @@ def _decide_due_or_requested_rotation(
     if _is_rotation_forced_by_expiry(due, context.now):
         return Reason.FORCED_BY_EXPIRY, due.why  # this overrides windows and an open rotation
     if wanted and due.open:
-        return _unfinished_rotation_hold(live, context)
+        return hold_for_last_working_role(live, context.swarm) or _unfinished_rotation_hold(
+            live, context
+        )
     if wanted and opening is not None:
         name = live[0].mirror.secret
         message = f"a new credential is issued at {timestamp(opening)} (rollout.windows)"
