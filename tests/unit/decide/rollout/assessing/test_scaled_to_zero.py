@@ -226,13 +226,16 @@ def _generations(service: Service, *numbers: int) -> World:
     return leased_world(secrets, [service])
 
 
-def test_service_without_tasks_keeps_only_the_credential_in_its_spec() -> None:
+def test_service_without_tasks_keeps_its_credential_and_the_last_that_worked() -> None:
     """The next generation is still issued on schedule."""
     desired = desired_of(secrets=[leased("api", rotate_every=50.0)])
-    empty = service_of("api", "db_v2", desired_tasks=0)
-    assert lease_steps(plan_of(desired, _generations(empty, 1, 2))) == {
-        "db_v1": ["RETIRE", "SHORTEN"]
+    later = service_of("api", "db_v3", desired_tasks=0)
+    assert lease_steps(plan_of(desired, _generations(later, 1, 2, 3))) == {
+        "db_v2": ["RETIRE", "SHORTEN"]
     }
+    empty = service_of("api", "db_v2", desired_tasks=0)
+    plan = plan_of(desired, _generations(empty, 1, 2))
+    assert (lease_steps(plan), plan.conditions[0].reason) == ({}, Reason.ROTATION_DUE)
     plan = plan_of(desired, _generations(empty, 2))
     assert plan.conditions[0].reason == Reason.ROTATION_DUE
     again = service_of("api", "db_v2")
