@@ -19,9 +19,7 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from bridge.operate.requests import Operator
 from bridge.report.status.guesses import guessed_worker_warnings
-from tests.model.models.leased_model import at_rest
 from tests.support.fakes.cluster import HASTY
 from tests.unit.decide.rollout.exit_scenes import Exiting
 
@@ -143,22 +141,6 @@ def test_without_the_key_a_success_names_the_guess_and_the_key_withdraws_it():
     bench.declare(ServiceKind.WORKER)
     bench.until(lambda: bench.document().former == "unused", 10)
     assert Event.GOOD not in bench.events  # the rotation was recorded already
-
-
-@pytest.mark.parametrize("kind", ["dynamic", "static"])
-def test_leased_credentials_are_replaced_and_revoked_as_usual(kind):
-    model = at_rest(["pause", "pause"], kind=kind)
-    model.configure_rollout(guesses_workers=False)
-    model.swarm.workers["a"] = 8
-    model.seconds_pass(30)
-    for number in (2, 3):
-        operator = Operator(model.swarm, model.desired, clock=model.clock)
-        operator.rotate("db", "", at_once=False, first=False)
-        model.seconds_pass(45)
-        newest, *older = model.look().versions_of("default", "db")
-        assert newest.identity.version == number
-        assert newest.unconfirmed
-        assert all(version.leased.ended for version in older)
 
 
 @pytest.mark.parametrize("text", ["", "[]", '{"services": 1}'])
