@@ -12,6 +12,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.binding.damage import (
     SpecDamage,
     dangling_references,
+    fails_on_value_declared_unused,
     removed_version_ids_still_referenced,
     spec_damage_of,
     versions_that_may_repair_spec,
@@ -70,6 +71,8 @@ class Binding:
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
         damage: How the spec is broken; None if no damage is known.
+        fails_on_unused_value: Whether tasks keep failing on a value that was declared unused, and
+            so is probably revoked.
         is_repair: Whether ``wanted`` mends that damage with a good version, or with a value that
             the service already has or has baked on.
         repair: The fallback if this change is held: a change to the last good version, or the retry
@@ -93,6 +96,7 @@ class Binding:
     on_alias: bool = False
     unknown_alias: str | None = None
     damage: SpecDamage | None = None
+    fails_on_unused_value: bool = False
     is_repair: bool = False
     repair: Binding | None = None
     postponed: Binding | None = None
@@ -251,6 +255,8 @@ def bindings_by_service(
             binding = _with_alias_fields_set(
                 _with_hold_if_guard_would_refuse(binding, entries, context), context
             )
+            if fails_on_value_declared_unused(service, target, binding.current, files, context):
+                binding = replace(binding, fails_on_unused_value=True)
             if damage := spec_damage_of(service, target, binding.current, files, context):
                 binding = _with_repair_of_broken_spec(
                     replace(binding, damage=damage), files, entries, context

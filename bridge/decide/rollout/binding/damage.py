@@ -42,8 +42,11 @@ def spec_damage_of(
         return SpecDamage.REMOVED_SECRET
     if current and _must_leave_retired_version(service, target, current, context):
         return SpecDamage.RETIRED_VERSION
-    if current is None and _is_back_on_hand_made_secret(service, target, files, context.swarm):
-        return SpecDamage.RETIRED_VERSION
+    if current is None:
+        successor = _successor_of_hand_made_secret(service, target, files, context.swarm)
+        # The hand-made secret may be the rollback target of a quarantined version.
+        if successor and not successor.quarantined:
+            return SpecDamage.RETIRED_VERSION
     if not files.references and _has_service_had_secret_before(service, target):
         return SpecDamage.MISSING_FILE
     # No record shows that a recreated service had its file, or which of several files one had. If
@@ -62,6 +65,25 @@ def _must_leave_retired_version(
         return True
     # The version to which an operator went back is damage only if it is known not to work.
     return current.id in target.ended or are_tasks_failing_repeatedly(service, context)
+
+
+def fails_on_value_declared_unused(
+    service: Service,
+    target: SecretTarget,
+    current: SecretVersion | None,
+    files: ServiceFiles,
+    context: Context,
+) -> bool:
+    """Return whether a service keeps failing on a value that its owner was told to revoke.
+
+    That is a version which was declared unused, or a hand-made secret that a good version replaced.
+    """
+    if current:
+        was_unused = bool(current.declared_unused_at)
+    else:
+        successor = _successor_of_hand_made_secret(service, target, files, context.swarm)
+        was_unused = successor is not None and successor.is_proved
+    return was_unused and are_tasks_failing_repeatedly(service, context)
 
 
 def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference]:
@@ -108,20 +130,22 @@ def are_tasks_failing_repeatedly(service: Service, context: Context) -> bool:
     """
     history = context.swarm.history_of(service)
     if history.failure_loop_to_report(context.now) is None:
-        return False
-    return len(history.tasks_that_have_stayed_up(context.now)) < service.desired_tasks
+        return history.has_swarm_stopped_restarting() and history.is_down()
+    # With `start-first`, the tasks of the former spec run on beside those that fail.
+    stayed_up = history.tasks_that_have_stayed_up(context.now)
+    return sum(service.secret_ids <= task.secret_ids for task in stayed_up) < service.desired_tasks
 
 
-def _is_back_on_hand_made_secret(
+def _successor_of_hand_made_secret(
     service: Service, target: SecretTarget, files: ServiceFiles, swarm: SwarmView
-) -> bool:
-    """Return whether a service has a hand-made secret again, after it baked on a good version."""
+) -> SecretVersion | None:
+    """Return the good version on which a service baked before it got a hand-made secret again."""
     if all(swarm.is_hand_made_alias(ref.secret_id) for ref in files.references):
-        return False  # deploys are expected to name the alias
+        return None  # deploys are expected to name the alias
     version, _ = last_rollout_version_and_time(service, target)
-    if version is None or version.quarantined:
-        return False  # the hand-made secret may be its rollback target
-    return version.is_rollout_complete and version.has_baked(service.id)
+    if version and version.is_rollout_complete and version.has_baked(service.id):
+        return version
+    return None
 
 
 def _has_service_had_secret_before(service: Service, target: SecretTarget) -> bool:

@@ -39,12 +39,30 @@ from bridge.model.swarm.service import Task
 def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
     """Judge the rollouts that Swarm, an operator or a deploy has undone."""
     service = rollout.service
+    _lift_manual_rollbacks_to_failing_values(rollout)
     if service.update not in ROLLED_BACK:
         judge_rollouts_undone_by_deploy(rollout)
     elif service.previous is None:  # only an operator's rollback leaves a PreviousSpec
         judge_swarm_rollback(rollout)
     else:
         quarantine_after_manual_rollback(rollout, service.previous)
+
+
+def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
+    """Let a service that fails on a value which was declared unused have the present version.
+
+    `docker service rollback` restores the former value even if somebody has revoked it since.
+    """
+    service = rollout.service
+    for binding in rollout.bindings.values():
+        if not binding.fails_on_unused_value:
+            continue
+        for version in binding.target.mirrors:
+            is_rolled_back = service.id in version.quarantines(QuarantineCause.OPERATOR)
+            if is_rolled_back and version.id not in service.secret_ids:
+                why = f"{service.name} fails on its former value, which may be revoked"
+                records.lift_quarantine(rollout, version, why)
+                rollout.reverted.add(version.secret)
 
 
 def judge_swarm_rollback(rollout: ServiceRollout) -> None:
@@ -261,14 +279,17 @@ def _does_manual_rollback_reject_version(
     """Return whether an operator's `docker service rollback` counts as rejecting the version.
 
     The command restores whatever spec came before the last write, which may not be what the
-    operator meant. So it does not count if it led to a retired credential, a removed Docker secret
-    or a newer version. Otherwise it rejects the version if the service had that just before the
-    rollback. ``previous`` has the ids of the secrets that it had then.
+    operator meant. So it does not count if it led to a retired credential, an unused value on which
+    tasks fail, a removed Docker secret or a newer version. Otherwise it rejects the version if the
+    service had that just before the rollback. ``previous`` has the ids of the secrets that it had
+    then.
     """
     binding = rollout.bindings[version.secret]
     current, target = binding.current, binding.target
     if current and current.id in target.ended:
         return False  # it led to a retired credential, on which the service would stay broken
+    if binding.fails_on_unused_value:
+        return False  # it led to a value that seems to be revoked
     if binding.names_removed_secret and (current is None or current.is_gone):
         return False  # it led to a Docker secret that was removed, so no task can start
     if current and current in target.mirrors and version.order < current.order:
