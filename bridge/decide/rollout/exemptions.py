@@ -64,6 +64,10 @@ def _is_repair(binding: Binding) -> bool:
     return binding.is_repair
 
 
+def _is_repair_of_failing_service(binding: Binding) -> bool:
+    return binding.is_repair and binding.fails_on_unused_value
+
+
 def _is_repair_or_restores_lost_file(binding: Binding) -> bool:
     """Return whether the change is a repair, or gives the service a file that it has lost.
 
@@ -100,7 +104,12 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
     # These two gates respect an operator's choice. But nobody chooses a removed Docker secret,
     # which blocks the updates of all other secrets (I8). Nor is a missing file a choice of version.
     Gate.PAUSE: {**_ROLLBACK, SpecDamage.REMOVED_SECRET: _is_repair},
-    Gate.DRIFT: {**_ROLLBACK, **_EXPIRING, **_LOST_FILES},
+    Gate.DRIFT: {
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_LOST_FILES,
+        SpecDamage.RETIRED_VERSION: _is_repair_of_failing_service,
+    },
     # These gates protect healthy tasks from restarts, and a broken service has none to protect.
     Gate.WINDOW: {
         **_OUTAGE,
