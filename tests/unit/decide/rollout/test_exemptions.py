@@ -19,6 +19,7 @@ ORDINARY = dict.fromkeys(
         "damage",
         "has_lost_file",
         "is_repair",
+        "fails_on_unused_value",
         "repair",
         "may_end_outage",
         "wanted",
@@ -51,6 +52,7 @@ def test_a_change_passes_as_documented(gate, need, cell):
     def goes_ahead(**facts):
         return is_exempt_from(gate, SimpleNamespace(**ORDINARY | COLUMNS[need] | facts))
 
-    expected = {"yes": (True, True), "good": (True, False), "no": (False, False)}
-    assert (goes_ahead(is_repair=True), goes_ahead()) == expected[cell]
+    assert goes_ahead() == (cell == "yes")
+    assert goes_ahead(is_repair=True) == (cell in ("yes", "good"))
+    assert goes_ahead(is_repair=True, fails_on_unused_value=True) == (cell != "no")
     assert not goes_ahead(repair="the change to a good version")

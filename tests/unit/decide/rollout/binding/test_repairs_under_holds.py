@@ -100,8 +100,8 @@ TABLE = {
     pause: (Reason.PAUSED, Reason.PAUSED, REPAIRED),
     newer_is_paused: (Reason.PAUSED, Reason.PAUSED, REPAIRED),
     state_lost: (Reason.STATE_LOST, Reason.STATE_LOST, REPAIRED),
-    drift_hold: (REPAIRED, Reason.DRIFTED, REPAIRED),
-    drift_hold_and_approval: (REPAIRED, Reason.DRIFTED, REPAIRED),
+    drift_hold: (REPAIRED, REPAIRED, REPAIRED),
+    drift_hold_and_approval: (REPAIRED, REPAIRED, REPAIRED),
 }
 
 
