@@ -34,7 +34,9 @@ def estimated_seconds_for_all_rollouts(
         baked_at = 0.0
         for service, settled_at in turns.play(wave):
             # The bake begins with the last task, while Swarm's update is still unfinished.
-            bake = rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
+            bake = rollout.bake
+            if service.desired_tasks and not service.is_job:
+                bake = rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
             baked_at = max(
                 baked_at, settled_at + max(0.0, bake - _seconds_after_last_task(service))
             )

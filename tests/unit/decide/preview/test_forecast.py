@@ -117,6 +117,12 @@ def test_a_service_without_tasks_has_no_wait_that_shortens_its_bake() -> None:
     assert _duration(1, Rollout(bake=30.0), desired_tasks=0, delay=10.0) == 1 + 30
 
 
+@pytest.mark.parametrize(("tasks", "seconds"), [(1, 2 + 190), (0, 1 + 30)])
+def test_a_task_must_outlast_the_health_check_that_its_image_may_have(tasks, seconds):
+    service = {"desired_tasks": tasks, "may_be_unhealthy_after": 190.0}
+    assert _duration(1, Rollout(bake=30.0), **service) == seconds
+
+
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:
     services = [service_of(name, "db_v1") for name in ("api", "worker")]
     world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED})], services)
