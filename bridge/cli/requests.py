@@ -216,8 +216,8 @@ def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
     if not kept:
         return Exit.DONE
     say(
-        f"{name} {', '.join(kept)} is not revoked, since no new credential has replaced it. If it"
-        " has leaked and must stop working even at the cost of an outage:"
+        f"{name} {', '.join(kept)} is not revoked, since no confirmed credential has replaced it."
+        " If it has leaked and must stop working even at the cost of an outage:"
         f" `vault-bridge rotate {name} --revoke-first`",
         err=True,
     )

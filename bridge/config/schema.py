@@ -342,7 +342,7 @@ class Rollout(Model):
     bake: Duration = 30.0
     """How long every task must stay up on a version before it counts as good; never less than the
     service's own `monitor`. One task must also stay up for as long as its health check needs to
-    fail, unless this is below 30 s."""
+    fail, unless this is below 30 s. Without a check in the spec, Docker's timings are assumed."""
     timeout: Interval = 600.0
     """A rollout fails after this long without another task running on the new version."""
     on_failure: Literal["service", "all"] = "service"
