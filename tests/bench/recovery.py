@@ -87,7 +87,9 @@ class Fleet:
         lab = self._lab
         for service, secrets in self._services.items():
             files = [(lab.name(f"{secret}_v1"), secret) for secret in secrets]
-            lab.service(service, replicas=1, secrets=files, update=_UPDATE)
+            lab.service(
+                service, replicas=1, secrets=files, update=_UPDATE, Healthcheck={"Test": ["NONE"]}
+            )
         eventually(lambda: not lab.swarm.short_of_tasks())
 
     def _lose_leases(self) -> float:

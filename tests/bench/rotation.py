@@ -91,7 +91,9 @@ def _deploy(lab: Lab, order: str) -> None:
         lab.swarm.create_secret(_secret(lab, 1), b"first")
     update = {"Order": order, "Monitor": MONITOR}
     secrets = [(_secret(lab, 1), "db")]
-    lab.service(_SERVICE, replicas=REPLICAS, secrets=secrets, update=update)
+    lab.service(
+        _SERVICE, replicas=REPLICAS, secrets=secrets, update=update, Healthcheck={"Test": ["NONE"]}
+    )
     lab.swarm.wait_running(lab.name(_SERVICE), REPLICAS)
 
 

@@ -71,7 +71,13 @@ def _delays(
         lab.secret(name, {}, alias=True)
     lab.sync()
     for name in names:
-        lab.service(name, replicas=REPLICAS, secrets=[(lab.name(name), "db")], update=UPDATE)
+        lab.service(
+            name,
+            replicas=REPLICAS,
+            secrets=[(lab.name(name), "db")],
+            update=UPDATE,
+            Healthcheck={"Test": ["NONE"]},
+        )
         lab.secret(name, {name: {"target": "db"}}, alias=True)
     poll = (
         {"trigger": {"mount": lab.mount, "path": "bridge-trigger"}}
