@@ -115,7 +115,8 @@ class Trial:
         self._lab.vault.write(self._lab.mount, "key", password=self._clients.new)
 
     def _deploy(self) -> None:
-        self._clients.create("api", "key", *self._case.options, connected=self._case.connected)
+        options = ("--no-healthcheck", *self._case.options)
+        self._clients.create("api", "key", *options, connected=self._case.connected)
 
     def _scale(self, replicas: int) -> None:
         service = self._lab.name("api")
