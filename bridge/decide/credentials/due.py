@@ -230,12 +230,13 @@ def _is_used_only_by_jobs(version: SecretVersion, swarm: SwarmView) -> bool:
 
 
 def _former_versions_that_delay_next_rotation(
-    former: Sequence[SecretVersion], newest: SecretVersion, context: Context
+    former: Sequence[SecretVersion], usable: Sequence[Generation], context: Context
 ) -> list[SecretVersion]:
     """Return the former generations that services must leave before the next rotation may start."""
-    swarm = context.swarm
+    swarm, newest = context.swarm, usable[0].mirror
+    kept = credential_kept_for_confirmation([g.mirror for g in usable], swarm)
     # Jobs are never updated and prove nothing, so nothing waits for them.
-    awaited = [version for version in former if not _is_used_only_by_jobs(version, swarm)]
+    awaited = [v for v in former if v != kept and not _is_used_only_by_jobs(v, swarm)]
     # Once the other services have moved on, they do not wait for one that no node takes (I8).
     if awaited and (
         newest.is_rollout_complete or is_stalled_by_crashes(newest, (), swarm, context.now)
@@ -278,9 +279,7 @@ def _is_rotation_unfinished(
     has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:
-        kept = credential_kept_for_confirmation([g.mirror for g in usable], swarm)
-        former = [version for version in former if version != kept]
-        former = _former_versions_that_delay_next_rotation(former, newest, context)
+        former = _former_versions_that_delay_next_rotation(former, usable, context)
     # The newest generation has yet to prove itself.
     if not newest.is_rollout_complete:
         # Services that crash after their bake may go on until the next generation comes, so they

@@ -94,12 +94,9 @@ def ids_safe_to_retire(
     reports that the revocation is due (see ``unrevoked.py``).
     """
     swarm = context.swarm
-    alive: list[SecretVersion] = []
     unused: list[SecretVersion] = []
     for generation in generations:
         version = generation.mirror
-        if generation.stage == GenerationStage.ALIVE:
-            alive.append(version)
         if generation.stage in _RETIRABLE_STAGES and not _is_in_use_or_rollback_target(
             version, target, context
         ):
@@ -111,6 +108,16 @@ def ids_safe_to_retire(
         return frozenset()
     rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
     candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
+    return _obsolete_or_surplus_generation_ids(candidates, generations, target, swarm)
+
+
+def _obsolete_or_surplus_generation_ids(
+    candidates: Sequence[SecretVersion],
+    generations: Sequence[Generation],
+    target: SecretTarget,
+    swarm: SwarmView,
+) -> frozenset[str]:
+    alive = [g.mirror for g in generations if g.stage == GenerationStage.ALIVE]
     valid_ids = {g.mirror.id for g in generations if not g.is_retired_or_lost}
     last_working = last_working_credential(v for v in target.all_versions if v.id in valid_ids)
     obsolete = frozenset(

@@ -83,9 +83,7 @@ def proof_deadline_of(
     if settings.health_proof_outlasts_bake(service.may_be_unhealthy_after):
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
-        check = "its health check" if service.unhealthy_after else "a health check in its image"
-        cause = f"{check} may need {service.may_be_unhealthy_after:g} s to find a fault"
-        proofs.append(_proof_deadline_for_uptime(began + service.may_be_unhealthy_after, cause))
+        proofs.append(_proof_deadline_for_health_check(service, began))
 
     shortest = min_seconds_of_normal_run(runs.usual)
     if runs.usual <= settings.timeout and shortest > settings.bake:
@@ -113,6 +111,12 @@ def _long_proof_explanation(service: Service, run: float, timeout: float) -> str
     if service.configured_kind is None:
         why += ". If its tasks should stay up, give it `kind: server`"
     return why
+
+
+def _proof_deadline_for_health_check(service: Service, began: float) -> ProofDeadline:
+    check = "its health check" if service.unhealthy_after else "a health check in its image"
+    cause = f"{check} may need {service.may_be_unhealthy_after:g} s to find a fault"
+    return _proof_deadline_for_uptime(began + service.may_be_unhealthy_after, cause)
 
 
 def _proof_deadline_for_uptime(until: float, cause: str) -> ProofDeadline:

@@ -255,8 +255,7 @@ def bindings_by_service(
             binding = _with_alias_fields_set(
                 _with_hold_if_guard_would_refuse(binding, entries, context), context
             )
-            if fails_on_value_declared_unused(service, target, binding.current, files, context):
-                binding = replace(binding, fails_on_unused_value=True)
+            binding = _with_failure_on_unused_value_noted(binding, files, context)
             if damage := spec_damage_of(service, target, binding.current, files, context):
                 binding = _with_repair_of_broken_spec(
                     replace(binding, damage=damage), files, entries, context
@@ -312,6 +311,15 @@ def _with_hold_if_guard_would_refuse(
     if forbidden := forbidden_change(before, after, [allowance]):
         hold = binding.make_hold(Reason.NOT_OWNED, f"{binding.service.name}: {forbidden}")
         return replace(binding, swap=None, hold=hold)
+    return binding
+
+
+def _with_failure_on_unused_value_noted(
+    binding: Binding, files: ServiceFiles, context: Context
+) -> Binding:
+    service, target = binding.service, binding.target
+    if fails_on_value_declared_unused(service, target, binding.current, files, context):
+        return replace(binding, fails_on_unused_value=True)
     return binding
 
 
