@@ -26,7 +26,6 @@ from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.files import service_files_of
-from bridge.decide.services.workers import is_known_or_guessed_worker
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
@@ -289,7 +288,6 @@ def _check_services(
                 if not service.is_job_never_updated:
                     image_names[service.name] = _image_name(raw)
                 named = aliases.get(service.name, ())
-                is_worker = is_known_or_guessed_worker(service, view)
                 yield from _check_spec(
                     service,
                     raw,
@@ -297,14 +295,14 @@ def _check_services(
                     nodes,
                     timeout,
                     aliases=named,
-                    is_worker=is_worker,
+                    is_worker=service.is_rolled_as_worker,
                     on_host_network=service.id in on_host_network,
                 )
                 yield from check_bake(
                     service, raw, (images or {}).get(_image_name(raw)), desired.rollout
                 )
                 yield from check_for_unknown_service_kind(service, view, desired.rollout)
-                if is_worker:
+                if service.is_rolled_as_worker:
                     yield from check_worker(view.history_of(service), raw)
     for service in view.services:
         if raw := services.get(service.id):

@@ -357,11 +357,11 @@ class Rollout(Model):
     """An update would run a finished job again. `hold` leaves it on its version, which stays in
     use. `scale_to_zero` updates it and sets its count to 0. Set here, that applies only to jobs
     that a deploy or swarm-cronjob starts again."""
-    guess_workers: bool = True
-    """Whether tasks that exit with 0 can confirm a version without `kind: worker`. A failing server
-    may exit like that too, so `init` writes `false`. A service without a `kind` is then a server.
-    One that keeps exiting on the former version too gets each version, but its secrets are `Held`
-    until it has a `kind` or stays up."""
+    guess_workers: bool = False
+    """Whether a service without a `kind`, health check or port counts as a worker if it keeps
+    exiting with 0 on the former version too. A failing server may exit like that, and would then
+    confirm a wrong value. With `false`, its secrets are `Held` until it has a `kind` or stays up.
+    """
     services: dict[ServicePattern, RolloutServiceKeys] = {}
     """Settings of services, by name or pattern. For each key, the first match applies."""
     canary: list[ServicePattern] = []

@@ -107,9 +107,8 @@ def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[Config
         if any(entry.key in converted for entry in stack.services[key]):
             steps = format_steps(steps_to_declare_kind(_service_name(stack, key)))
             yield locate(
-                "it may be a worker, whose tasks exit with 0. With `rollout.guess_workers: false`,"
-                " which `init` writes, a worker confirms no version without a `kind`."
-                f" To do: {steps}"
+                "it may be a worker, whose tasks exit with 0. A worker confirms no version without"
+                f" a `kind`. To do: {steps}"
             )
 
 

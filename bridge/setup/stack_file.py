@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bridge.decide.services.worker_guess import MIN_TIMER_RESTART_DELAY
+from bridge.decide.services.workers import MIN_TIMER_RESTART_DELAY
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.durations import duration
 from bridge.runtime.text_files import MIB

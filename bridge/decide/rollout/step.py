@@ -35,7 +35,7 @@ from bridge.decide.rollout.scheduler import schedule_updates
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import track_downtime
 from bridge.decide.rollout.situations.own_outage import track_outage_after_update
-from bridge.decide.rollout.situations.restarts import record_restarts, record_uptimes
+from bridge.decide.rollout.situations.restarts import record_restarts
 from bridge.decide.versions.aliases import AliasState, alias_state_of
 from bridge.decide.versions.choose import unparsed_service_hold
 from bridge.decide.versions.target import SecretTarget, missing_service_message
@@ -106,7 +106,7 @@ def plan_rollouts(
     general = Decision(
         holds=tuple(_holds_for_missing_services(context))
     ) + answer_file_field_requests(fields, users, context.swarm)
-    notes = (*record_restarts(rollouts), *record_uptimes(rollouts))
+    notes = record_restarts(rollouts)
     general += Decision(chains=each_action_in_own_chain(*notes, *gap_marks))
     return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.

@@ -400,6 +400,7 @@ class ServiceKind(StrEnum):
     SERVER = "server"  # it has failed
     WORKER = "worker"  # a run is over, and Swarm starts the next
     JOB = "job"  # the work is done, and an update would repeat it
+    UNKNOWN = "unknown"  # it may be a worker or a failing server; never configured
 
 
 @dataclass(frozen=True, slots=True)
@@ -450,7 +451,7 @@ class Rollout:
             run again. Otherwise it is held.
         services: The rules for single services. For each field, the first matching rule that sets
             the field applies.
-        guesses_workers: Whether an exit with 0 may confirm a version without ``kind: worker``.
+        guesses_workers: Whether a service of unknown kind counts as a worker.
         starts_with_one: Whether only one service at a time gets a version, until some service has
             finished its update to it.
         is_bake_set: Whether the configuration file sets ``bake``.
@@ -469,7 +470,7 @@ class Rollout:
     skips_unchanged: bool = False
     scales_finished_jobs: bool = False
     services: tuple[ServiceRule, ...] = ()
-    guesses_workers: bool = True
+    guesses_workers: bool = False
     starts_with_one: bool = False
     is_bake_set: bool = False
 
@@ -487,8 +488,8 @@ class Rollout:
         """Return whether a rollout waits beyond the bake, until a health check could fail."""
         return self.bake_and_proof_seconds(unhealthy_after) > self.bake
 
-    def kind_of(self, service: str) -> ServiceKind | None:
-        """Return the configured kind of a service; None if it is to be guessed."""
+    def configured_kind_of(self, service: str) -> ServiceKind | None:
+        """Return the configured kind of a service; None if it has none."""
         for rule in self.services:
             if rule.kind is not None and fnmatchcase(service, rule.services):
                 return rule.kind

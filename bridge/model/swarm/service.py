@@ -134,16 +134,6 @@ PAUSED = frozenset((UpdateState.PAUSED, UpdateState.ROLLBACK_PAUSED))
 UNFINISHED = UPDATE_IN_PROGRESS | PAUSED
 
 
-class PresumedKind(StrEnum):
-    """The kind that is assumed for a service whose configuration and spec do not show one.
-
-    This applies only with ``guess_workers: false``: see ``presumed_kind.py``.
-    """
-
-    SERVER = "server"
-    UNKNOWN = "unknown"
-
-
 @dataclass(frozen=True, kw_only=True)
 class Service:
     """One service of the swarm, with its Spec and the state of its latest update.
@@ -194,8 +184,7 @@ class Service:
             healthy takes that much longer than ``unhealthy_after``.
         probe_interval: The seconds between two probes of the health check.
         first_probe_delay: The seconds before a new task's first probe.
-        presumed_kind: Its kind by the rule of ``guess_workers: false``; None where that does not
-            apply.
+        counts_as: Its kind by ``kind_of``.
         parallelism: How many tasks an update replaces at once; 0 for all.
         replicated_job: Whether its mode is ``replicated-job``.
         completions: A replicated job's ``TotalCompletions``.
@@ -257,7 +246,7 @@ class Service:
     start_period: float = 0.0
     probe_interval: float = 0.0
     parallelism: int = 1
-    presumed_kind: PresumedKind | None = None
+    counts_as: ServiceKind = ServiceKind.SERVER
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
     other_template_hashes: tuple[str, ...] = ()
     first_probe_delay: float = 0.0
@@ -341,14 +330,13 @@ class Service:
 
     @property
     def is_server(self) -> bool:
-        """Whether the service counts as a server, so that even an exit with 0 is a failure.
+        """Whether the service counts as a server, so that even an exit with 0 is a failure."""
+        return self.counts_as == ServiceKind.SERVER and not self.runs_to_completion
 
-        It does with ``kind: server``. Under ``guess_workers: false``, it may also be presumed to be
-        a server: see ``presumed_kind``.
-        """
-        return (
-            self.configured_kind == ServiceKind.SERVER or self.presumed_kind == PresumedKind.SERVER
-        )
+    @property
+    def is_rolled_as_worker(self) -> bool:
+        """Whether the service is a worker, or may be one because its kind is unknown."""
+        return not (self.is_server or self.runs_to_completion)
 
     @property
     def runs_to_completion(self) -> bool:

@@ -33,7 +33,7 @@ from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.service_kinds import with_service_kinds
-from bridge.model.swarm.task_history import ExitExpectation, TaskHistory, TaskOutcome
+from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
@@ -329,13 +329,7 @@ def _services_failing_on_former_versions(view: SwarmView, instance: str) -> set[
         ):
             continue
         for service in view.services_by_secret.get(version.id, ()):
-            history = view.history_of(service)
-            # A server's first exit with 0 is no failure for certain, but may begin a loop.
-            exits = history.tasks_with_outcome(
-                [TaskOutcome.COMPLETED], after=view.as_of - RECENT_FAILURE_SECONDS
-            )
-            has_stopped = history.expected == ExitExpectation.SERVER_BY_SPEC and any(exits)
-            if has_stopped or history.failure_loop_to_report(view.as_of):
+            if any(view.history_of(service).recent_failures(view.as_of)):
                 ids.add(service.id)
     return ids
 
