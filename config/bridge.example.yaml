@@ -57,7 +57,7 @@ rollout:
   on_failure: service       # or all: after a failure, roll back every service that has the version
   on_unchanged: skip        # or roll: restart a service even if a new KV version changes none of its files
   on_drift: repair          # or hold: if somebody changes a service's secret, leave it until the next version
-  guess_workers: true       # or false: tasks that exit with 0 confirm a version only with `kind: worker`
+  guess_workers: false      # or true: a service that keeps exiting with 0 is a worker even without a `kind`
   on_finished_job: hold     # or scale_to_zero: update a stack's finished job at 0 replicas; the next deploy runs it
   # services: {"shop_queue_*": {kind: worker}}   # server, worker or job, if the bridge detects it wrongly
   # canary: [shop_worker]   # these get a new version first; the others follow once it is good there

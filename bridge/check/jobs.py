@@ -41,10 +41,12 @@ def check_for_unknown_service_kind(
     if not may_need_kind_setting(service, view):
         return
     consequence = "It gets each version, but confirms none while they do"
-    if rollout.guesses_workers:
+    if service.looks_like_server:
+        consequence = "It has a health check or a port, so each exit counts as a failure"
+    elif rollout.guesses_workers:
         consequence = (
-            "The result of a rotation rests on a guess, so a failing server may confirm a wrong"
-            " value. `rollout.guess_workers: false` prevents that"
+            "With `rollout.guess_workers: true` it counts as a worker, so a failing server may"
+            " confirm a wrong value"
         )
     steps = format_steps(steps_to_declare_kind(service.name))
     gist = "it has no `kind`, and its tasks exit with 0"

@@ -73,11 +73,6 @@ has_recent_failures                 One failure on the     last 10 min     No ol
                                     secret's version
                                     explains.
 
-TaskHistory                         Repeated exits with 0  last 10 min     The version does not
-.keeps_exiting_with_0_on_version    of a service that is                   become good.
-                                    only guessed to be a
-                                    server.
-
 -- Ordering and holding updates ------------------------------------------------------------------
 TaskHistory.is_down                 No task runs, and a    now             Reported. The service's
                                     slot has not                           update does not wait

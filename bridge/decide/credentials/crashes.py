@@ -23,7 +23,7 @@ from bridge.decide.credentials.usable import may_update_explain_failure
 from bridge.decide.versions.failing import is_crashing_after_rollout_or_deploy
 from bridge.decide.versions.use import has_repeated_task_failures, recent_failures_on
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import kind_unknown_until
+from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
 
@@ -63,7 +63,7 @@ def _may_be_worker_exit(task: Task, swarm: SwarmView) -> bool:
     worker would get a new version after each run, and would never be recognised.
     """
     service = swarm.service_by_id[task.service_id]
-    if not (service.presumed_kind and task.exited_with_0):
+    if not (has_no_sign_of_its_kind(service) and task.exited_with_0):
         return False
     return not kind_unknown_until(service, swarm, is_leaving=True)
 

@@ -1,8 +1,7 @@
 """Delays reporting a version as good while a service of unknown kind only exits with 0 (I16).
 
 A server behind ``app | tee`` exits with 0 whenever its password is refused. If v1 is revoked and v2
-has a typo, the server looks exactly like a worker. With ``guess_workers: false``, its exits do not
-count as proof of v2.
+has a typo, the server looks exactly like a worker. So its exits do not count as proof of v2.
 
 The rollout still treats the service as a worker, so v2 gets the label ``good``, and other services,
 aliases and the next credential need not wait. But v2 also gets the label ``unconfirmed``, which
@@ -21,23 +20,23 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
+from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.unknown_kind import (
-    runs_assumed_to_be_worker_runs,
     steps_to_declare_kind,
 )
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import may_be_in_crash_loop
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.presumed_kind import has_yet_to_confirm_version, kind_unknown_until
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 
@@ -56,7 +55,7 @@ def services_blocking_confirmation(
         name, now = rollout.service.name, rollout.context.now
         if has_yet_to_confirm_version(rollout.service, version, rollout.context.swarm):
             names.add(name)  # a new version settles nothing, even together with a `kind`
-        if now < _time_when_service_kind_is_known(rollout, version):
+        if now < _time_when_service_kind_is_known(rollout):
             # A service at 0 that owes no proof leaves the others' proof standing.
             if rollout.service.desired_tasks:
                 names.add(name)
@@ -65,32 +64,11 @@ def services_blocking_confirmation(
     return frozenset(names)
 
 
-def _time_when_service_kind_is_known(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when the service's tasks will have shown whether it is a server or a worker.
-
-    Return 0 if its kind is not in doubt.
-    """
-    service, context = rollout.service, rollout.context
-    if service.presumed_kind:
-        is_unknown = service.presumed_kind == PresumedKind.UNKNOWN
-        return kind_unknown_until(service, context.swarm) if is_unknown else 0.0
-    if context.rollout.guesses_workers or service.configured_kind is not None or service.is_job:
+def _time_when_service_kind_is_known(rollout: ServiceRollout) -> float:
+    """Return when the service's tasks will have shown that it is a server; 0 without a doubt."""
+    if rollout.service.counts_as != ServiceKind.UNKNOWN:
         return 0.0
-
-    # It has a health check or a port, but may still have been guessed to be a worker.
-    runs = runs_assumed_to_be_worker_runs(service, context.swarm, [version.id])
-    is_labelled = version.awaits_confirmation_from(service.name)
-    if not (runs or is_labelled):
-        return 0.0
-    longest = max((run.seconds for run in runs), default=0.0)
-    outlasted_at = _oldest_running_task_started_at(rollout, version) + max(
-        RECENT_FAILURE_SECONDS, 2 * longest
-    )
-    if is_labelled or not version.is_rollout_complete:
-        return outlasted_at
-    # Old exits stay in the history, and must not put the kind in doubt again at each deploy.
-    last_exit = max(run.task.seen for run in runs)
-    return min(outlasted_at, last_exit + service.restart_delay + RECENT_FAILURE_SECONDS)
+    return kind_unknown_until(rollout.service, rollout.context.swarm)
 
 
 def _time_when_service_confirms_version(rollout: ServiceRollout, version: SecretVersion) -> float:
@@ -153,8 +131,6 @@ def plan_unconfirmed_labels_and_holds(
         written: Ids of the versions that are marked good in this cycle. Their ``unconfirmed`` label
             is written together with ``good``, so it is not written here.
     """
-    if context.rollout.guesses_workers and not any(v.unconfirmed for v in target.all_versions):
-        return EMPTY_DECISION
     holds = list(_holds_for_removed_services(target, rollouts, context))
     wake: list[float] = []
     versions: dict[str, SecretVersion] = {}
@@ -192,7 +168,7 @@ def _explain_why_version_is_unconfirmed(
     read_log, _, deploy = USUAL_STEPS[Reason.KIND_UNKNOWN]
     is_labelled = version.awaits_confirmation_from(service.name)
     unproved = f"its tasks have exited with 0, and none has confirmed {version.docker_name} since"
-    ends_at = _time_when_service_kind_is_known(rollout, version)
+    ends_at = _time_when_service_kind_is_known(rollout)
     if now < ends_at:
         message = (
             f"its tasks exit with 0. That does not confirm {version.docker_name}, since it may be a"

@@ -20,7 +20,7 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
-from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, TaskHistory
+from bridge.model.swarm.task_history import CRASH_OUTCOMES, TaskHistory
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -135,7 +135,7 @@ class ServiceRollout:
         # No task of a worker gets old.
         has_failed = any(
             history.tasks_with_outcome(
-                FAILED_RUN_OUTCOMES, after=now - history.seconds_to_count_as_staying_up
+                CRASH_OUTCOMES, after=now - history.seconds_to_count_as_staying_up
             )
         )
         return not (has_failed or self.status.lacks_tasks)

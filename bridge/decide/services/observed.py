@@ -17,7 +17,6 @@ from bridge.decide.services.progress import (
     progress_of,
     stops_counting_as_in_flight_at,
 )
-from bridge.decide.services.worker_guess import longest_known_uptime
 from bridge.decide.services.workers import worker_exits_of
 from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, probe_for
 from bridge.model.cycle.memory import TaskWatch
@@ -202,7 +201,8 @@ def _may_be_a_worker(service: Service, context: Context) -> bool:
     """
     if service.configured_kind or candidate_version_ids(service, context.swarm, context.instance):
         return False
-    return longest_known_uptime(service, context) < RECENT_FAILURE_SECONDS
+    runs_by_slot = context.swarm.history_of(service).runs_by_slot()
+    return all(run.seconds < RECENT_FAILURE_SECONDS for runs in runs_by_slot for run in runs)
 
 
 def is_bridge_service(service: Service, context: Context) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from bridge.decide.context import Context
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
-from bridge.model.swarm.task_history import FAILED_RUN_OUTCOMES, Slot
+from bridge.model.swarm.task_history import CRASH_OUTCOMES, Slot
 
 _MIN_DELAY_TO_REMEMBER = 10.0
 """Seconds that a task may wait for its container without that being remembered."""
@@ -47,5 +47,5 @@ def measured_start_seconds(service: Service, context: Context) -> float | None:
 def _has_ended_a_crash_loop(task: Task, slot: Slot) -> bool:
     """Return whether a task followed repeated failures, and so may have waited for its database."""
     since = task.created - RECENT_FAILURE_SECONDS
-    failures = slot.tasks_with_outcome(FAILED_RUN_OUTCOMES, after=since)
+    failures = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since)
     return sum(failed.created < task.created for failed in failures) > 1

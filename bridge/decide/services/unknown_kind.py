@@ -2,58 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
-from bridge.decide.services.worker_guess import is_timer_like
-from bridge.decide.services.workers import is_known_or_guessed_worker
 from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import kind_unknown_until
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
-from bridge.model.swarm.task_history import ExitExpectation, RunWithExitCode0
+from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind, kind_unknown_until
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 
-def runs_assumed_to_be_worker_runs(
-    service: Service, swarm: SwarmView, having: Collection[str] = ()
-) -> list[RunWithExitCode0]:
-    """Return the exits with 0 that count as normal only because a service may be a worker.
-
-    The service has no ``kind`` in the configuration. If it is really a server, these exits are
-    failures.
-
-    Args:
-        having: Only tasks that had all of these version ids count.
-    """
-    history = swarm.history_of(service)
-    if (
-        service.configured_kind is not None
-        or service.runs_to_completion
-        or history.expected != ExitExpectation.EXITS
-    ):
-        return []
-    guessed = []
-    for slot in history.runs_by_slot():
-        runs = [run for run in slot if run.task.secret_ids.issuperset(having)]
-        if not is_timer_like(service):
-            # A longer run counts as having stayed up.
-            runs = [run for run in runs if run.seconds < RECENT_FAILURE_SECONDS]
-        # One exit of a server is no loop: somebody may have stopped its container.
-        if len(runs) > 1 or (runs and is_known_or_guessed_worker(service, swarm)):
-            guessed += runs
-    return guessed
+def is_kind_unknown_at_next_rollout(service: Service, swarm: SwarmView, now: float) -> bool:
+    """Return whether a rollout that begins now would take the service's exits with 0 for usual."""
+    if not has_no_sign_of_its_kind(service):
+        return False
+    return now < kind_unknown_until(service, swarm, is_leaving=True)
 
 
 def may_need_kind_setting(service: Service, swarm: SwarmView) -> bool:
-    """Return whether a service has no ``kind``, and its next rollout may treat it as a worker."""
+    """Return whether a service has no ``kind``, and its tasks keep exiting with 0."""
     if service.configured_kind is not None or service.runs_to_completion:
         return False
-    if service.presumed_kind:
-        return swarm.as_of < kind_unknown_until(service, swarm, is_leaving=True)
-    runs_by_slot = swarm.history_of(service).runs_by_slot()
-    if any(sum(run.seconds < RECENT_FAILURE_SECONDS for run in runs) > 1 for runs in runs_by_slot):
-        return True
-    return any(runs_by_slot) and is_known_or_guessed_worker(service, swarm)
+    if not service.looks_like_server:
+        return is_kind_unknown_at_next_rollout(service, swarm, swarm.as_of)
+    # One exit is no loop: somebody may have stopped its container.
+    return any(len(runs) > 1 for runs in swarm.history_of(service).runs_by_slot())
 
 
 def must_wait_until_version_is_confirmed(version: SecretVersion, swarm: SwarmView) -> bool:

@@ -10,33 +10,20 @@ Say that the runs of `mailer` took 60 s on `db_v1`. On `db_v2`, an exit with 0 a
 timer is regular, since the extra run that a rollout starts may have little to do, and the next run
 is far off.
 
-A service without a ``kind`` is rolled as a worker if ``worker_guess.py`` says so, or if it is of
-unknown kind by ``model/swarm/presumed_kind.py``.
+A service of unknown kind is rolled as a worker too: see ``model/swarm/presumed_kind.py``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from math import ceil, inf
+from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.worker_guess import (
-    IMMEDIATE_EXIT_SECONDS,
-    RESTART_TOLERANCE,
-    UNFINISHED_RUN_CAP,
-    finished_task_lifetimes,
-    guess_usual_run_seconds,
-    has_long_restart_delay,
-    is_timer_like,
-    runs_look_like_worker,
-    stored_uptime,
-    without_single_long_run,
-)
+from bridge.decide.services.unknown_kind import is_kind_unknown_at_next_rollout
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
-from bridge.model.swarm.presumed_kind import kind_unknown_until
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, PresumedKind, Service, Task
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.task_history import (
     EXIT_OUTCOMES,
     FAILURE_OUTCOMES,
@@ -45,6 +32,18 @@ from bridge.model.swarm.task_history import (
     TaskHistory,
 )
 from bridge.model.swarm.view import SwarmView
+
+IMMEDIATE_EXIT_SECONDS = 5.0
+"""Seconds up to which a run may just be a task that started and exited at once."""
+
+RESTART_TOLERANCE = 10.0
+"""Seconds on top of the restart delay within which a worker's next task must run."""
+
+MIN_TIMER_RESTART_DELAY = 10.0
+"""The shortest restart delay, in seconds, that makes a worker a timer."""
+
+UNFINISHED_RUN_CAP = 2 * IMMEDIATE_EXIT_SECONDS
+"""The most seconds of an unfinished run that count as the usual run; later runs may be shorter."""
 
 MIN_SHARE_OF_USUAL_RUN = 1 / 6
 """The share of the usual run that a task must last for its exit to be regular."""
@@ -99,17 +98,17 @@ NO_WORKER_EXITS = WorkerExits()
 
 def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     """Return which tasks of a worker exited after a run of normal length; none for a server."""
+    if not service.is_rolled_as_worker:
+        return NO_WORKER_EXITS
     history = context.swarm.history_of(service)
     runs_by_slot = history.runs_by_slot()
     if not any(runs_by_slot):
         return NO_WORKER_EXITS
     record = context.swarm.latest_rollout_record(service)
-    if not _is_worker(service, record, runs_by_slot):
-        return NO_WORKER_EXITS
 
     # No run of a service of unknown kind is too short: those on the former version may have failed.
-    usual = record.run if record and not service.presumed_kind else 0.0
-    expected = 0.0 if has_long_restart_delay(service) else usual
+    usual = record.run if record and service.counts_as == ServiceKind.WORKER else 0.0
+    expected = 0.0 if _has_long_restart_delay(service) else usual
     regular: set[str] = set()
     resting: dict[str, float] = {}
     slots = [slot.without_reverted_updates() for slot in history.slots]
@@ -132,37 +131,34 @@ def worker_exits_of(service: Service, context: Context) -> WorkerExits:
     )
 
 
-def is_known_or_guessed_worker(service: Service, swarm: SwarmView) -> bool:
-    """Return whether a service is known or guessed to be a worker, even before any rollout."""
-    runs_by_slot = swarm.history_of(service).runs_by_slot()
-    if _is_worker(service, swarm.latest_rollout_record(service), runs_by_slot):
-        return True
-    is_guessed = not (
-        service.runs_to_completion or service.configured_kind or service.presumed_kind
-    )
-    return is_guessed and runs_look_like_worker(service, runs_by_slot)
+def _is_timer_like(service: Service) -> bool:
+    """Return whether a spec has a long restart delay, and neither a health check nor a port."""
+    return _has_long_restart_delay(service) and not service.looks_like_server
 
 
-def _is_worker(
-    service: Service, record: RollRecord | None, runs_by_slot: Sequence[Sequence[RunWithExitCode0]]
-) -> bool:
-    """Return whether a service whose tasks have exited with 0 is known to do so by design."""
-    if service.runs_to_completion:
-        return False  # it is a job
+def _has_long_restart_delay(service: Service) -> bool:
+    return service.restart_delay >= MIN_TIMER_RESTART_DELAY
+
+
+def _without_single_long_run(
+    service: Service, runs: Sequence[RunWithExitCode0]
+) -> Sequence[RunWithExitCode0]:
+    """Return one replica's runs, without the only long one if the service has no ``kind``.
+
+    That run may be the uptime of a server, before it began to fail or somebody stopped it.
+    """
     if service.configured_kind is not None:
-        return service.configured_kind == ServiceKind.WORKER
-    if service.presumed_kind:
-        return service.presumed_kind == PresumedKind.UNKNOWN
-    if record is not None:
-        return record.run > 0  # it did so on the former version too
-    return runs_look_like_worker(service, runs_by_slot)
+        return runs
+    long = max(RECENT_FAILURE_SECONDS, service.restart_delay)
+    short = [run for run in runs if run.seconds < long]
+    return short if len(runs) - len(short) == 1 else runs
 
 
 def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
     """Return the length of a worker's longest known run, in whole seconds; 0 if none is known."""
     record = swarm.latest_rollout_record(service)
     runs_by_slot = swarm.history_of(service).runs_by_slot()
-    runs = [run for runs in runs_by_slot for run in without_single_long_run(service, runs)]
+    runs = [run for runs in runs_by_slot for run in _without_single_long_run(service, runs)]
     certain = [run for run in runs if not run.uncertainty]
     measured = max(
         (max(1, round(run.seconds + run.uncertainty)) for run in certain or runs), default=0
@@ -187,19 +183,14 @@ def run_seconds_needed_for_proof(
     """
     swarm, timeout = context.swarm, context.rollout.timeout
     history = swarm.history_of(service)
-    if not service.desired_tasks:
-        return 0.0
-    record = swarm.latest_rollout_record(service)
-    if not _is_worker(service, record, history.runs_by_slot()):
+    if not (service.desired_tasks and service.is_rolled_as_worker):
         return 0.0
     tasks = [task for task in history.tasks if version_ids <= task.secret_ids]
     if any(task.id in runs.regular for task in tasks):
         return 0.0
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
-    return _uptime_that_counts_as_proof(
-        service, _longest_run_seconds_for_proof(service, record, swarm), timeout
-    )
+    return _uptime_that_counts_as_proof(service, longest_run_seconds(service, swarm), timeout)
 
 
 def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
@@ -207,26 +198,14 @@ def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: floa
 
     ``longest`` is the worker's longest known run, and ``timeout`` is ``rollout.timeout``.
     """
-    if not has_long_restart_delay(service) and longest > timeout:
+    if not _has_long_restart_delay(service) and longest > timeout:
         return 0.0  # a worker that is nearly always up is treated as a server
-    if service.presumed_kind and service.restart_delay < RECENT_FAILURE_SECONDS:
+    if service.configured_kind is None and service.restart_delay < RECENT_FAILURE_SECONDS:
         # a task that lasts so long makes it a server
         return min(_OUTLAST_FACTOR * longest, RECENT_FAILURE_SECONDS)
-    if (
-        not longest
-        and has_long_restart_delay(service)
-        and (service.configured_kind or service.presumed_kind)
-    ):
+    if not longest and _has_long_restart_delay(service):
         return timeout  # its runs end, but nobody has seen when
     return _OUTLAST_FACTOR * longest
-
-
-def _longest_run_seconds_for_proof(
-    service: Service, record: RollRecord | None, swarm: SwarmView
-) -> float:
-    if record and service.looks_like_server and service.configured_kind is None:
-        return record.run  # a longer one may be a server's, which an outage has ended
-    return longest_run_seconds(service, swarm)
 
 
 def min_seconds_of_normal_run(usual: float) -> float:
@@ -293,11 +272,11 @@ def _must_see_task_run_to_trust_its_exit(
     with 0 if Docker stops it for never becoming healthy. During a rollout, the bridge must
     therefore have seen the task in the state ``running``.
 
-    Timers (see ``is_timer_like``) and workers with very short runs are exempt, since the bridge
+    Timers (see ``_is_timer_like``) and workers with very short runs are exempt, since the bridge
     easily misses their runs. So is a service with ``kind: worker`` that has neither a health check
     nor a port.
     """
-    if is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
+    if _is_timer_like(service) or (record and 0 < record.run <= IMMEDIATE_EXIT_SECONDS):
         return False
     if service.configured_kind == ServiceKind.WORKER and not service.looks_like_server:
         return False
@@ -358,54 +337,24 @@ def usual_run_seconds(service: Service, context: Context, *, measure: bool) -> f
             is kept.
     """
     swarm = context.swarm
-    if service.runs_to_completion or service.configured_kind == ServiceKind.SERVER:
-        return 0.0
-    if service.presumed_kind and context.now >= kind_unknown_until(service, swarm, is_leaving=True):
+    is_declared = service.configured_kind == ServiceKind.WORKER and service.is_rolled_as_worker
+    if not (is_declared or is_kind_unknown_at_next_rollout(service, swarm, context.now)):
         return 0.0
     history = swarm.history_of(service)
     record = swarm.latest_rollout_record(service)
     recorded = record.run if record else 0.0
-    runs: list[RunWithExitCode0] | None = None
+    runs: list[RunWithExitCode0] = []
     if measure:
         runs = [
             run for runs in history.runs_by_slot() for run in _runs_on_current_spec(service, runs)
         ]
     elif not recorded:
         runs = _runs_on_trusted_versions(history, swarm)
-    usual = _measured_run_seconds(service, runs or (), recorded)
-
+    usual = _measured_run_seconds(service, runs, recorded)
+    if not is_declared:
+        return usual or 1.0  # 0 would mark it as a server
     up_for = _uptime_of_oldest_running_task(history, context.now)
-    if service.configured_kind == ServiceKind.WORKER:
-        return usual or float(round(min(up_for, UNFINISHED_RUN_CAP)))
-    if service.presumed_kind:
-        return usual or 1.0  # the length counts only if it is declared a worker later
-    return guess_usual_run_seconds(history, context, usual, runs, up_for)
-
-
-def uptime_to_store(service: Service, context: Context) -> int | None:
-    """Return the uptime in seconds to record in a label when a server's tasks begin to exit with 0.
-
-    Say that a server's database is down, so that Docker keeps stopping its tasks as unhealthy. They
-    exit with 0, and soon Swarm's task history looks like that of a worker. The recorded uptime then
-    still shows that the service is a server.
-
-    The result is None if there is nothing new to record. The uptime must exceed
-    ``RECENT_FAILURE_SECONDS``, and twice the uptime that is already stored.
-    """
-    if (
-        service.configured_kind is not None
-        or service.runs_to_completion
-        or not service.looks_like_server
-    ):
-        return None
-    swarm = context.swarm
-    history = swarm.history_of(service)
-    if not any(history.runs_by_slot()) or is_known_or_guessed_worker(service, swarm):
-        return None
-    # A running task is left out: it shows its own uptime, and that grows without an event.
-    uptime = ceil(max(finished_task_lifetimes(history)))
-    is_news = uptime > max(RECENT_FAILURE_SECONDS, 2 * stored_uptime(service, swarm))
-    return uptime if is_news else None
+    return usual or float(round(min(up_for, UNFINISHED_RUN_CAP)))
 
 
 def _measured_run_seconds(
@@ -415,10 +364,10 @@ def _measured_run_seconds(
 
     ``recorded`` is the length that the previous rollout stored. It is the result if ``runs`` is
     empty. It is also an upper limit while there are few runs, and for a timer (see
-    ``is_timer_like``).
+    ``_is_timer_like``).
     """
     usual = _shortest_run_seconds(runs) if runs else recorded
-    if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or is_timer_like(service)):
+    if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or _is_timer_like(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
         return min(usual, recorded)
     return usual
@@ -439,7 +388,7 @@ def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[Ru
     sound = []
     for runs in history.runs_by_slot():
         for run in runs:
-            exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not is_timer_like(service)
+            exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not _is_timer_like(service)
             if not (exited_at_once or _had_quarantined_or_rolling_version(run.task, swarm)):
                 sound.append(run)
     return sound

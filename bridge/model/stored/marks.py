@@ -64,8 +64,7 @@ class RollRecord:
             label, but no rule reads it.
         longest_run: The longest run that is known of a worker, in seconds; 0 if none is.
         scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
-        uptime: The most seconds that a task of a server is known to have stayed up before this
-            rollout; 0 for a worker, and in the records of releases up to 0.5.0.
+        uptime: A server's longest uptime, as releases up to 0.10.0 stored it; no rule reads it.
         starts_in_vain: Whether deploys have repeatedly replaced the service's tasks before any was
             up.
     """

@@ -1,7 +1,4 @@
-"""The label that keeps a version from being reported as good while services only exit with 0.
-
-The label is used only under ``guess_workers: false``.
-"""
+"""The label that keeps a version from being reported as good while services only exit with 0."""
 
 from __future__ import annotations
 

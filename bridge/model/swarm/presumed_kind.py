@@ -1,4 +1,4 @@
-"""Decides, under ``guess_workers: false``, whether a service's exits with 0 are failures.
+"""Decides whether a service that ``kind_of`` would take for a server is of unknown kind.
 
 Say that `report` exits with 0 every minute, both on `db_v1` and after the rollout of `db_v2`. It
 may be a timer, or a server that cannot log in, so its exits say nothing about `db_v2`.
@@ -24,6 +24,7 @@ from __future__ import annotations
 from itertools import pairwise
 from math import inf
 
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
@@ -31,24 +32,9 @@ from bridge.model.swarm.task_history import EXIT_OUTCOMES, Slot, TaskHistory
 from bridge.model.swarm.view import SwarmView
 
 
-def has_no_sign_of_its_kind(service: Service, swarm: SwarmView) -> bool:
-    """Return whether nothing shows if a service is a server, a worker or a job.
-
-    That is so without a configured ``kind``, a health check, a port or a job's spec. A service
-    whose tasks have all exited with 0 is taken for a finished job, unless it was up until its open
-    rollout began.
-    """
-    if service.configured_kind is not None or service.is_job or service.looks_like_server:
-        return False
-    # A completed service may be a finished migration, which an update would run again.
-    return not service.completed or _was_healthy_before_open_rollout(service, swarm)
-
-
-def _was_healthy_before_open_rollout(service: Service, swarm: SwarmView) -> bool:
-    record = swarm.latest_rollout_record(service)
-    if record is None or record.done or record.back or record.untried or record.unhealthy:
-        return False
-    return not any(task.failed for task in swarm.tasks_by_service.get(service.id, ()))
+def has_no_sign_of_its_kind(service: Service) -> bool:
+    """Return whether a service has no ``kind``, health check or port, and seems to be no job."""
+    return not (service.configured_kind or service.runs_to_completion or service.looks_like_server)
 
 
 def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool = False) -> float:
@@ -62,7 +48,7 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
     """
     tasks = swarm.tasks_by_service.get(service.id, ())
     has_exited = any(task.exited_with_0 for task in tasks)
-    was_unknown = _was_kind_unknown(service, swarm)
+    was_unknown = service.counts_as == ServiceKind.WORKER or _was_kind_unknown(service, swarm)
     if not (has_exited or was_unknown):
         return 0.0
     if service.restart_delay >= RECENT_FAILURE_SECONDS:

@@ -20,11 +20,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
-from itertools import pairwise
 from operator import attrgetter
 
-from bridge.model.configuration.desired import ServiceKind
-from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
 
 RECOVERY_PERIOD = 60.0
@@ -45,23 +42,19 @@ class TaskOutcome(StrEnum):
 
     COMPLETED = "ran to its end"
     CRASHED = "crashed"
-    KEEPS_EXITING = "exited with 0 repeatedly, which is new"
     NOT_STARTED = "could not start"
     LOST = "lost with its node"
     REPLACED = "replaced"
     UNKNOWN = "unknown"
 
 
-FAILED_RUN_OUTCOMES = frozenset((TaskOutcome.CRASHED, TaskOutcome.KEEPS_EXITING))
-"""The outcomes of a process that started, and did not stay up as expected."""
+CRASH_OUTCOMES = frozenset((TaskOutcome.CRASHED,))
+"""The outcome of a process that started and did not stay up, which counts against a version."""
 
-FAILURE_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
+FAILURE_OUTCOMES = CRASH_OUTCOMES | {TaskOutcome.NOT_STARTED, TaskOutcome.UNKNOWN}
 """The outcomes that count as a failure of the service, even if no version is to blame."""
 
-CRASH_OUTCOMES = frozenset((TaskOutcome.CRASHED,))
-"""The outcomes that are evidence against a version."""
-
-EXIT_OUTCOMES = FAILED_RUN_OUTCOMES | {TaskOutcome.COMPLETED}
+EXIT_OUTCOMES = CRASH_OUTCOMES | {TaskOutcome.COMPLETED}
 """The outcomes of a process that started, and exited without being stopped."""
 
 _TRUNCATED_CRASH_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
@@ -69,53 +62,24 @@ _TRUNCATED_CRASH_HISTORIES = ((None,), (TaskOutcome.CRASHED, None))
 
 
 class ExitExpectation(Enum):
-    """Whether a service's tasks are expected to exit with 0, and how the bridge knows.
+    """Whether a service's tasks are expected to exit with 0.
 
-    For a server, an exit with 0 may be a failure. The engine stops an unhealthy task with SIGTERM,
-    and if the task then exits with 0, Swarm shows no error.
+    For a server, an exit with 0 is a failure. The engine stops an unhealthy task with SIGTERM, and
+    if the task then exits with 0, Swarm shows no error.
     """
 
-    EXITS = auto()  # a job or a worker, or nothing is known
-    SERVER_BY_KIND = auto()
-    SERVER_BY_SPEC = auto()  # it has a health check or a port, and was not seen to be a worker
-    SERVER_BY_GUESS = auto()  # its tasks merely stayed up before its latest rollout
-
-    @classmethod
-    def of(cls, service: Service, record: RollRecord | None) -> ExitExpectation:
-        """Return whether a service's tasks should exit with 0, given its latest rollout record."""
-        if service.runs_to_completion or service.configured_kind == ServiceKind.WORKER:
-            return cls.EXITS
-        if service.is_server:
-            return cls.SERVER_BY_KIND
-        if service.presumed_kind or (record and record.run):
-            return cls.EXITS
-        if record and not record.done and 2 * service.unhealthy_after > RECENT_FAILURE_SECONDS:
-            return cls.SERVER_BY_KIND  # a slow health check may have ended even a long run
-        if service.looks_like_server:
-            return cls.SERVER_BY_SPEC
-        return cls.SERVER_BY_GUESS if record and record.uptime else cls.EXITS
-
-    def outcome_of_exit(self, task: Task) -> TaskOutcome:
-        """Return whether a task's exit with 0 counts as a completed run, a crash or unknown."""
-        if self in (ExitExpectation.EXITS, ExitExpectation.SERVER_BY_GUESS):
-            return TaskOutcome.COMPLETED
-        ran_for_long = task.created and task.seen - task.created >= RECENT_FAILURE_SECONDS
-        if self == ExitExpectation.SERVER_BY_SPEC and ran_for_long:
-            # A worker with a health check may exit too rarely for any rollout to have seen it.
-            return TaskOutcome.COMPLETED
-        return TaskOutcome.UNKNOWN if task.lost else TaskOutcome.CRASHED
+    EXITS = auto()
+    STAYS_UP = auto()
 
 
 def outcome_of(task: Task, expected: ExitExpectation = ExitExpectation.EXITS) -> TaskOutcome | None:
-    """Return how a task ended; None if it has not.
-
-    ``expected`` says whether an exit with 0 is normal for the service. The result is never
-    ``KEEPS_EXITING``: only ``Slot.of`` can tell that, by comparing the tasks of a slot.
-    """
+    """Return how a task ended; None if it has not."""
     if task.live:
         return TaskOutcome.LOST if task.is_stranded_on_lost_node else None
     if task.exited_with_0:
-        return expected.outcome_of_exit(task)
+        if expected == ExitExpectation.EXITS:
+            return TaskOutcome.COMPLETED
+        return TaskOutcome.UNKNOWN if task.lost else TaskOutcome.CRASHED
     if task.state in {"shutdown", "remove"}:
         return TaskOutcome.REPLACED
     if task.was_stopped_externally:
@@ -156,13 +120,7 @@ class Slot:
     def of(cls, tasks: Iterable[Task], expected: ExitExpectation = ExitExpectation.EXITS) -> Slot:
         """Build a slot from its tasks, which may be given in any order."""
         ordered = tuple(sorted(tasks, key=attrgetter("created")))
-        outcomes = [outcome_of(task, expected) for task in ordered]
-        if expected == ExitExpectation.SERVER_BY_GUESS:
-            exits = [i for i, task in enumerate(ordered) if task.exited_with_0]
-            for first, second in pairwise(exits):
-                if ordered[second].seen - ordered[first].seen < RECENT_FAILURE_SECONDS:
-                    outcomes[first] = outcomes[second] = TaskOutcome.KEEPS_EXITING
-        return cls(ordered, tuple(outcomes))
+        return cls(ordered, tuple([outcome_of(task, expected) for task in ordered]))
 
     def tasks_with_outcome(
         self,
@@ -191,7 +149,7 @@ class Slot:
         Signs of recovery are a running task, a later run that completed, or a task that lasted for
         more than ``steady_after`` seconds before it was replaced or lost.
         """
-        failures = self.tasks_with_outcome(FAILED_RUN_OUTCOMES)
+        failures = self.tasks_with_outcome(CRASH_OUTCOMES)
         if not failures:
             return False
         for task, outcome in zip(self.tasks, self.outcomes, strict=True):
@@ -327,11 +285,9 @@ class TaskHistory:
     expected: ExitExpectation = ExitExpectation.EXITS
 
     @classmethod
-    def of(
-        cls, service: Service, tasks: Iterable[Task], record: RollRecord | None = None
-    ) -> TaskHistory:
-        """Build a service's history from its tasks and the record of its latest rollout."""
-        expected = ExitExpectation.of(service, record)
+    def of(cls, service: Service, tasks: Iterable[Task]) -> TaskHistory:
+        """Build a service's history from its tasks."""
+        expected = ExitExpectation.STAYS_UP if service.is_server else ExitExpectation.EXITS
         tasks_by_slot: defaultdict[tuple[int, str], list[Task]] = defaultdict(list)
         for task in tasks:
             # A replicated job counts its slots from 0, which is otherwise that of a global service.
@@ -485,26 +441,7 @@ class TaskHistory:
         has_failed = any(
             slot.has_unrecovered_failure(self.seconds_to_count_as_staying_up) for slot in self.slots
         )
-        return (
-            has_failed
-            or self.has_swarm_stopped_restarting()
-            or self._was_restarted_only_by_update()
-        )
-
-    def _was_restarted_only_by_update(self) -> bool:
-        """Return whether a server exited with 0, and stayed down until an update replaced it.
-
-        The sign is that the slot's present task was created well after the exit. Swarm creates a
-        restart at once.
-        """
-        if self.expected != ExitExpectation.SERVER_BY_SPEC:
-            return False
-        for slot in self.slots:
-            if slot.outcomes[-2:] == (TaskOutcome.COMPLETED, None):
-                exited, successor = slot.tasks[-2:]
-                if successor.created > exited.written + _CREATED_WITHIN:
-                    return True
-        return False
+        return has_failed or self.has_swarm_stopped_restarting()
 
     def is_start_first_awaiting_health(self) -> bool:
         """Return whether a ``start-first`` update waits for a health check to pass."""
@@ -540,7 +477,7 @@ class TaskHistory:
             exits = slot.tasks_with_outcome(
                 EXIT_OUTCOMES, after=service.update_started, having=service.secret_ids
             )
-            failures = slot.tasks_with_outcome(FAILED_RUN_OUTCOMES)
+            failures = slot.tasks_with_outcome(CRASH_OUTCOMES)
             if exits:
                 has_failed = exits[-1] in failures
             elif any(task.live for task in slot.tasks):
@@ -567,7 +504,7 @@ class TaskHistory:
         looping = [
             slot
             for slot in self.failing_slots()
-            if len(slot.tasks_with_outcome(FAILED_RUN_OUTCOMES)) > 1
+            if len(slot.tasks_with_outcome(CRASH_OUTCOMES)) > 1
         ]
         return len(looping) >= self.service.desired_tasks
 
@@ -611,19 +548,6 @@ class TaskHistory:
                 yield from slot.tasks_with_outcome(
                     FAILURE_OUTCOMES, after=now - RECOVERY_PERIOD, having=[version_id]
                 )
-
-    def keeps_exiting_with_0_on_version(self, version_id: str, now: float) -> bool:
-        """Return whether a service that used to stay up now exits with 0 repeatedly on a version.
-
-        This applies only to a service that is merely guessed to be a server, so the exits may or
-        may not be failures.
-        """
-        outcomes = [TaskOutcome.KEEPS_EXITING]
-        return any(
-            self.tasks_with_outcome(
-                outcomes, after=now - RECENT_FAILURE_SECONDS, having=[version_id]
-            )
-        )
 
     def tasks_that_may_hide_crashes(self, now: float) -> Iterator[Task]:
         """Yield the new tasks that may be restarts after crashes which Swarm no longer lists.

@@ -367,11 +367,7 @@ class SwarmView:
         """Return the task history of a service, which is derived on first use."""
         history = self._histories.get(service.id)
         if history is None or history.service is not service:
-            tasks = self.tasks_by_service.get(service.id, ())
-            # The record only gives exit code 0 its meaning, and finding it has a cost.
-            needs_record = any(task.exited_with_0 for task in tasks)
-            record = self.latest_rollout_record(service) if needs_record else None
-            history = TaskHistory.of(service, tasks, record)
+            history = TaskHistory.of(service, self.tasks_by_service.get(service.id, ()))
             self._histories[service.id] = history
         return history
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message, steps_to_run_job
 from bridge.decide.services.unknown_kind import (
-    runs_assumed_to_be_worker_runs,
     steps_to_declare_kind,
 )
 from bridge.decide.status.advice import advice_steps_for
@@ -88,9 +87,8 @@ def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Itera
     rotation.
     """
     users = swarm.services_by_secret.get(complete.id, ())
-    for name in sorted(
-        s.name for s in users if runs_assumed_to_be_worker_runs(s, swarm, [complete.id])
-    ):
+    guessed = (s for s in users if s.is_rolled_as_worker and s.configured_kind is None)
+    for name in sorted(service.name for service in guessed):
         text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
         check = Step(f"read the log of {name} before anything is revoked")
         declare, alternative = steps_to_declare_kind(name)

@@ -34,7 +34,8 @@ def test_a_listed_service_comes_first_and_each_key_is_settled_by_itself(tmp_path
     configuration = loaded(tmp_path, "job")
     rollout = configuration.desired.rollout
     names = ("shop_migrate", "shop_backup", "other")
-    assert list(map(rollout.kind_of, names)) == [ServiceKind.JOB, ServiceKind.WORKER, None]
+    kinds = list(map(rollout.configured_kind_of, names))
+    assert kinds == [ServiceKind.JOB, ServiceKind.WORKER, None]
     assert list(map(rollout.scales_to_zero, names)) == [False, False, True]
     assert not configuration.warnings
 

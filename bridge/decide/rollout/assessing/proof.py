@@ -152,6 +152,4 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
     baked = version.finished_rollout_to(service.id) or rollout.baked
     if service.completed and not service.is_job:
         return False  # it may be a server that has stopped
-    if rollout.history.keeps_exiting_with_0_on_version(version.id, context.now):
-        return False
     return baked and not is_crashing_after_rollout(service, version, context.swarm, context.now)

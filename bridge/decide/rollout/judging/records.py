@@ -25,7 +25,6 @@ from bridge.decide.rollout.situations.own_outage import (
 )
 from bridge.decide.services.trials import tasks_with_unexpected_exits
 from bridge.decide.services.unstarted import StartObstacle
-from bridge.decide.services.worker_guess import longest_known_uptime
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate
@@ -66,12 +65,11 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     run = usual_run_seconds(
         service, rollout.context, measure=_are_all_secrets_assumed_to_work(rollout)
     )
-    uptime = 0 if run else longest_known_uptime(service, rollout.context)
     for binding in rollout.ready:
         version = binding.wanted
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
-        record = _new_rollout_record(rollout, binding, version, run, uptime)
+        record = _new_rollout_record(rollout, binding, version, run)
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
@@ -91,7 +89,7 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
             )
             put[quarantine_label_name(service.id)] = suspect.write()
         written = version.open_rollout_record(service.id)
-        if binding.alone or not written or replace(written, at=at, uptime=record.uptime) != record:
+        if binding.alone or not written or replace(written, at=at) != record:
             why = f"{service.name} is about to be rolled to it"
             yield Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put)
 
@@ -148,12 +146,11 @@ def _rollout_record_if_unproven(
 
 
 def _new_rollout_record(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float, uptime: int
+    rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float
 ) -> RollRecord:
     """Return the rollout record for the service's next update.
 
     ``run`` is how many seconds a task of this service usually runs if it is a worker; otherwise 0.
-    ``uptime`` is the longest time, in seconds, that one of its tasks is known to have stayed up.
 
     If the update replaces an unproven version, the record normally keeps the baseline from that
     version's rollout.
@@ -177,7 +174,6 @@ def _new_rollout_record(
         baked=version.has_baked(service.id),
         run=run,
         longest_run=longest_run_seconds(service, swarm) if run else 0.0,
-        uptime=uptime,
         scaled_from=service.count
         if rollout.is_treated_as_job
         else replicas_before_scaling_to_zero(service, swarm),

@@ -19,7 +19,7 @@ from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task, UpdateState
-from bridge.model.swarm.task_history import CRASH_OUTCOMES, FAILED_RUN_OUTCOMES
+from bridge.model.swarm.task_history import CRASH_OUTCOMES
 from bridge.model.text.times import parse_seconds
 
 
@@ -143,7 +143,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
     releases = {task.release for task in history.tasks if not task.should_stop}
     return any(
         task in tasks and task.release in releases
-        for task in history.tasks_with_outcome(FAILED_RUN_OUTCOMES)
+        for task in history.tasks_with_outcome(CRASH_OUTCOMES)
     )
 
 

@@ -1,4 +1,4 @@
-"""Records restarts and uptimes in labels, before Swarm's task history forgets them.
+"""Records restarts in labels, before Swarm's task history forgets them.
 
 Say that Swarm's task history limit is below 3, and `api` is in a crash loop. Each read then shows
 only one young task, which might be the first restart. The leader stores that task's creation time,
@@ -12,14 +12,13 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.workers import is_known_or_guessed_worker, uptime_to_store
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
-from bridge.model.versions.labels import RESTARTS, UPTIME
+from bridge.model.versions.labels import RESTARTS
 
 _MAX_TRACKED_SLOTS = 10
 
@@ -62,23 +61,6 @@ def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
             yield Annotate.for_version(labelled_version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
-def record_uptimes(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Yield label writes that record how long a server's tasks have stayed up.
-
-    That shows later that the service is no worker, even after restarts have pushed those tasks out
-    of Swarm's task history.
-    """
-    for rollout in rollouts:
-        service = rollout.service
-        if service.torn or rollout.ready or rollout.status.changes:
-            continue  # a rollout's record has it
-        uptime = uptime_to_store(service, rollout.context)
-        if uptime and (labelled_version := _version_to_store_labels_on(rollout)):
-            why = f"a task of {service.name} stayed up for {uptime} s"
-            put = {UPTIME + service.id: str(uptime)}
-            yield Annotate.for_version(labelled_version, reason=Reason.SUPERSEDED, why=why, put=put)
-
-
 def _version_to_store_labels_on(rollout: ServiceRollout) -> SecretVersion | None:
     return min(rollout.versions, key=lambda version: version.secret, default=None)
 
@@ -101,9 +83,7 @@ def _stored_restarts(rollout: ServiceRollout) -> Restarts:
 
 def _stored_and_new_restarts(rollout: ServiceRollout) -> Restarts:
     """Return the last two restart times of each slot, from the label and the present tasks."""
-    if rollout.service.runs_to_completion or is_known_or_guessed_worker(
-        rollout.service, rollout.context.swarm
-    ):
+    if not rollout.service.is_server:
         return {}
     restarts = dict(_stored_restarts(rollout))
     for task in rollout.history.restarts_of_forgotten_tasks(rollout.context.now):

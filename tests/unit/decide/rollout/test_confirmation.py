@@ -1,4 +1,4 @@
-"""``guess_workers: false``: exits with 0 withhold a version's confirmation, and nothing else."""
+"""Exits with 0 withhold a version's confirmation, and nothing else."""
 
 from __future__ import annotations
 
@@ -125,9 +125,9 @@ def test_a_task_that_stays_up_confirms_the_version():
     bench.until(lambda: bench.document().former == "unused", 10)
 
 
-def test_without_the_key_a_success_names_the_guess_and_the_key_withdraws_it():
+def test_with_the_guess_a_success_names_it_and_the_default_withdraws_it():
     bench = Exiting(guesses_workers=True).begins_to_exit()
-    assert "guess_workers: false" in bench.check()
+    assert "guess_workers: true" in bench.check()
     bench.rotate("typo")
     assert bench.document().former == "unused"
     assert "guess that api" in bench.document().summary

@@ -41,11 +41,7 @@ SERVER = replace(API, configured_kind=ServiceKind.SERVER)
 
 def rolling(tasks, run, service=API, **record):
     """Return the world of an open rollout, whose former version's shortest run was ``run``."""
-    result = world(tasks, OPEN, service)
-    former, new = result.swarm.secrets
-    label = {f"vault-bridge.roll.{API.id}": replace(OPEN, run=run, **record).write()}
-    secrets = (former, replace(new, labels={**new.labels, **label}))
-    return replace(result, swarm=replace(result.swarm, secrets=secrets))
+    return world(tasks, replace(OPEN, run=run, **record), service)
 
 
 def ran_once(seconds=2.0, ago=100.0):
@@ -91,14 +87,14 @@ def test_the_delay_after_a_task_that_did_not_exit_is_no_part_of_the_next_run(err
 def test_a_first_rollout_that_replaces_a_dead_credential_makes_no_worker_a_server():
     crashed = slot(1, 1, state="failed")
     assert measured(TIMER, ran_once(), measure=False) == 2.0
-    assert measured(API, slot(25), measure=False) == 25.0
-    assert measured(API, slot(1, 1), measure=False) == 0.0
-    assert measured(TIMER, crashed, measure=False) > 0
+    assert measured(API, slot(25, 25), measure=False) == 25.0
+    assert measured(API, slot(25), measure=False) == 0.0
+    assert measured(TIMER, crashed, measure=False) == 0.0
     assert measured(API, crashed, measure=False) == 0.0
 
 
 def test_exits_on_a_failing_version_make_no_server_a_worker():
-    context = Context(DESIRED, rolling(ran_once(), 0.0, TIMER), Memory(), NOW)
+    context = Context(DESIRED, rolling(slot(25, 25), 0.0), Memory(), NOW)
     assert usual_run_seconds(context.swarm.services[0], context, measure=False) == 0.0
 
 
@@ -147,7 +143,7 @@ def test_a_server_with_a_long_restart_delay_is_no_timer():
 
 def test_a_worker_that_was_never_rolled_is_known_by_two_runs():
     assert condition(world(slot(25, 25), None)).state == State.SYNCED
-    assert condition(world(slot(1, 1), None)).state == State.DEGRADED
+    assert condition(world(slot(25), None)).state == State.DEGRADED
 
 
 def test_a_run_that_an_outage_has_lengthened_is_not_the_usual_one():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.model.configuration.desired import ServiceKind
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import read_restarts
 from bridge.model.text.times import timestamp
@@ -21,7 +21,8 @@ def rotate(scene, *, stopped_after=None):
 
 
 @pytest.mark.parametrize(
-    ("server", "seconds"), [(CHECK_IN_SPEC, 15), (CHECK_IN_SPEC, 95), (CHECK_IN_IMAGE, 15)]
+    ("server", "seconds"),
+    [(CHECK_IN_SPEC, 15), (CHECK_IN_SPEC, 95), (CHECK_IN_IMAGE, 15), ({}, 15)],
 )
 def test_the_first_stop_in_the_bake_is_rolled_back(server, seconds):
     scene = OneService(**server)
@@ -43,17 +44,6 @@ def test_stops_after_the_bake_withdraw_success(server):
         assert code
         assert "kind" in condition.message
         assert not scene.version(1).unused
-
-
-def test_a_guess_rolls_nothing_back_and_confirms_nothing():
-    scene = OneService()
-    scene.swarm.runs["api"] = [15, 15]
-    rotate(scene)
-    scene.seconds_pass(100)
-    assert scene.up == ["db2"]
-    assert not scene.version(2).good
-    scene.clock.now += 600
-    scene.until(lambda: scene.version(2).good, 10)
 
 
 @pytest.mark.parametrize(
@@ -100,12 +90,17 @@ def test_an_outage_makes_no_worker_of_a_server(outage, is_bad):
     )
 
 
-def test_a_worker_with_a_health_check_rotates_without_a_kind():
-    scene = OneService(**CHECK_IN_SPEC, bake=29.0)
+@pytest.mark.parametrize("guesses", [False, True])
+def test_a_worker_with_a_health_check_confirms_nothing_until_it_has_its_kind(guesses):
+    scene = OneService(**CHECK_IN_SPEC, bake=29.0, guesses_workers=guesses)
     scene.swarm.workers["api"] = 12
     scene.seconds_pass(100)
+    assert "`kind: worker`" in scene.status()[1].message
     rotate(scene)
-    scene.until(lambda: scene.version(1).unused, 60)
+    scene.seconds_pass(90)
+    assert not scene.version(2).good
+    scene.configure_rollout(services=(ServiceRule("api", ServiceKind.WORKER),))
+    scene.until(lambda: scene.version(1).unused, 240)
 
 
 @pytest.mark.parametrize("server", [CHECK_IN_SPEC, {}])
@@ -123,15 +118,8 @@ def test_stops_on_one_bad_value_do_not_excuse_those_on_the_next(server, hours):
     assert not scene.version(2).unused
 
 
-def test_a_worker_that_was_taken_for_a_server_rotates_at_its_next_try():
-    scene = OneService(**CHECK_IN_SPEC, timeout=130.0)
-    scene.swarm.workers["api"] = 115
-    rotate(scene)
-    scene.until(lambda: scene.version(2).good, 480)
-
-
 def test_a_worker_with_a_health_check_is_judged_by_the_end_of_its_run():
-    scene = OneService(**CHECK_IN_SPEC, bake=5.0)
+    scene = OneService(**CHECK_IN_SPEC, bake=5.0, kind=ServiceKind.WORKER)
     scene.swarm.workers["api"] = 20
     scene.seconds_pass(130)
     scene.swarm.fail_by(Failing.CRASH)

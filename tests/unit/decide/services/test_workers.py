@@ -76,7 +76,10 @@ def test_two_short_runs_without_a_regular_one_fail_a_rollout(runs, reason):
 
 def test_a_reconnecting_node_lengthens_no_run():
     """It rewrites its finished tasks."""
-    assert not worker_exits_of(API, context(slot(3, ago=90, written=NOW))).regular
+    scene = context(slot(3, ago=90, written=NOW))
+    exits = worker_exits_of(scene.swarm.services[0], scene)
+    assert exits.exited
+    assert not exits.regular
 
 
 @pytest.mark.parametrize(
@@ -91,7 +94,8 @@ def test_a_reconnecting_node_lengthens_no_run():
     ids=["shortest", "short runs", "stays up since", "no exit yet", "version in doubt"],
 )
 def test_the_usual_run(tasks, record, measure, expected):
-    assert usual_run_seconds(API, context(tasks, record), measure=measure) == expected
+    scene = context(tasks, record)
+    assert usual_run_seconds(scene.swarm.services[0], scene, measure=measure) == expected
 
 
 def stopped_for_an_exit(update, *secrets):

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
+from bridge.model.configuration.desired import Rollout, ServiceRule
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.marks import RollRecord
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import (
     NOW,
@@ -41,10 +42,14 @@ def slot(*runs, last="ready", ago=1.0, state="complete", **more):
 
 
 def world(tasks, record=BAKED, service=API):
+    """Return a world with ``guess_workers: true``, in which a record's ``run`` marks a worker."""
     labels = {f"vault-bridge.roll.{API.id}": record.write()} if record else {}
-    labels |= {} if record == OPEN else GOOD
+    labels |= {} if record and not record.done else GOOD
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
-    return world_of(document(2), secrets, [service], tasks)
+    result = world_of(document(2), secrets, [service], tasks)
+    rules = (ServiceRule(service.name, service.configured_kind),)
+    kinds = Rollout(guesses_workers=True, services=rules)
+    return replace(result, swarm=with_service_kinds(result.swarm, kinds))
 
 
 def condition(*worlds):

@@ -1,4 +1,4 @@
-"""Each cell of the rule of ``guess_workers: false``."""
+"""Each cell of the rule for a service's kind."""
 
 from __future__ import annotations
 
@@ -11,14 +11,13 @@ from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.presumed_kind import kind_unknown_until
-from bridge.model.swarm.service import PresumedKind
 from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 
 API = service_of("api", "db_v2", restart_delay=5.0)
 TIMER = replace(API, restart_delay=600.0)
-SERVER, UNKNOWN = PresumedKind.SERVER, PresumedKind.UNKNOWN
+SERVER, WORKER, JOB, UNKNOWN = ServiceKind
 
 GOOD = {"vault-bridge.good": timestamp(NOW - 9000)}
 UNCONFIRMED = {**GOOD, "vault-bridge.unconfirmed": UnconfirmedServices(frozenset({"api"})).write()}
@@ -54,11 +53,7 @@ def view(tasks, service=API, v1=GOOD, v2=GOOD):
 
 
 def presumed(swarm, **settings):
-    return (
-        with_service_kinds(swarm, Rollout(**{"guesses_workers": False, **settings}))
-        .services[0]
-        .presumed_kind
-    )
+    return with_service_kinds(swarm, Rollout(**settings)).services[0].counts_as
 
 
 @pytest.mark.parametrize(
@@ -137,21 +132,35 @@ def test_only_a_task_that_stays_up_settles_it():
     ("labels", "lives", "kind"),
     [
         (record(is_open=True), (20,), SERVER),
-        (record(), (20,), None),
-        (record(is_open=True, back=True), (20,), None),
-        (record(is_open=True, untried=True), (20,), None),
-        (record(is_open=True, unhealthy=True), (20,), None),
-        (record(is_open=True), ((5, "failed"), 20), None),
+        (record(), (20,), JOB),
+        (record(is_open=True, back=True), (20,), JOB),
+        (record(is_open=True, untried=True), (20,), JOB),
+        (record(is_open=True, unhealthy=True), (20,), JOB),
+        (record(is_open=True), ((5, "failed"), 20), JOB),
     ],
 )
 def test_a_completed_service_is_a_server_only_in_a_rollout_that_found_it_up(labels, lives, kind):
     assert presumed(view(slot(*lives)[1:], replace(API, completed=True), v2=labels)) == kind
 
 
-def test_the_rule_needs_the_key_and_a_spec_that_says_nothing():
-    tasks = slot(20, 20)
-    assert presumed(view(tasks), guesses_workers=True) is None
-    assert presumed(view(tasks), services=(ServiceRule("api", ServiceKind.WORKER),)) is None
-    assert presumed(view(tasks, replace(API, looks_like_server=True))) is None
-    assert presumed(view(tasks, replace(API, runs_once=True))) is None
-    assert presumed(view(tasks, replace(API, completed=True))) is None
+@pytest.mark.parametrize("guesses", [False, True])
+@pytest.mark.parametrize(
+    ("spec", "configured", "kind"),
+    [
+        ({"runs_once": True}, SERVER, SERVER),
+        ({"looks_like_server": True}, WORKER, WORKER),
+        ({"runs_once": True, "looks_like_server": True}, None, JOB),
+        ({"completed": True}, None, JOB),
+        ({"looks_like_server": True}, None, SERVER),
+    ],
+)
+def test_the_configuration_and_then_the_spec_outrank_any_exits(spec, configured, kind, guesses):
+    swarm = view(slot(20, 20), replace(API, **spec), v2=GOOD | record(run=20.0))
+    rules = (ServiceRule("api", configured),)
+    assert presumed(swarm, services=rules, guesses_workers=guesses) == kind
+
+
+def test_with_the_guess_only_an_unknown_kind_counts_as_a_worker():
+    assert presumed(view(slot(20, 20)), guesses_workers=True) == WORKER
+    assert presumed(view(slot(20)), guesses_workers=True) == SERVER
+    assert presumed(view(slot(20), v2=GOOD | record(run=20.0)), guesses_workers=True) == WORKER

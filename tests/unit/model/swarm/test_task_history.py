@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.configuration.desired import ServiceKind
-from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.finished_tasks import with_finish_times_corrected
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory, TaskOutcome, outcome_of
@@ -49,17 +48,7 @@ def test_each_task_has_one_outcome(how, outcome):
     assert outcome_of(ended(1, **how)) == outcome
 
 
-STAYED_UP = RollRecord(before=(), index=1, at="", uptime=3600)
-HAD_RUNS = replace(STAYED_UP, run=5.0)
-KINDS = {
-    "unknown": (API, None),
-    "server": (replace(API, configured_kind=ServiceKind.SERVER), HAD_RUNS),
-    "checked": (replace(API, looks_like_server=True), None),
-    "guessed": (API, STAYED_UP),
-    "rolled by 0.5.0": (API, replace(STAYED_UP, uptime=0)),
-    "worker": (replace(API, configured_kind=ServiceKind.WORKER, looks_like_server=True), STAYED_UP),
-    "checked worker": (replace(API, looks_like_server=True), HAD_RUNS),
-}
+SERVER, WORKER, _, UNKNOWN = ServiceKind
 STOPS = [ended(20, state="complete"), ended(10, state="complete")]
 AFTER_AN_HOUR = [ended(20, state="complete", created=NOW - 3600), STOPS[1]]
 REWRITTEN = [
@@ -69,45 +58,40 @@ REWRITTEN = [
 ]
 HISTORIES = {
     # kind, ended tasks: whether to report, to delay success, and to blame
-    "loop": ("unknown", [ended(20, **CRASH), ended(10, **CRASH)], True, True, True),
-    "no image": ("unknown", [ended(20, **NO_IMAGE), ended(10, **NO_IMAGE)], True, True, False),
-    "200 s ago": ("unknown", [ended(210, **CRASH), ended(200, **CRASH)], True, False, True),
+    "loop": (UNKNOWN, [ended(20, **CRASH), ended(10, **CRASH)], True, True, True),
+    "no image": (UNKNOWN, [ended(20, **NO_IMAGE), ended(10, **NO_IMAGE)], True, True, False),
+    "200 s ago": (UNKNOWN, [ended(210, **CRASH), ended(200, **CRASH)], True, False, True),
     "node down since": (
-        "unknown",
+        UNKNOWN,
         [ended(20, **CRASH, lost=True), ended(10, **CRASH, lost=True)],
         True,
         True,
         False,
     ),
-    "long ago": ("unknown", [ended(710, **CRASH), ended(700, **CRASH)], False, False, False),
-    "once": ("unknown", [ended(10, **CRASH)], False, False, False),
-    "no failure": ("unknown", [STOPS[0], ended(10, state="shutdown")], False, False, False),
-    "rewritten times": ("unknown", REWRITTEN, False, False, False),
-    "stops of a server": ("server", STOPS, True, True, True),
-    "stops with a check": ("checked", STOPS, True, True, True),
-    "stops that are new": ("guessed", STOPS, True, True, False),
+    "long ago": (UNKNOWN, [ended(710, **CRASH), ended(700, **CRASH)], False, False, False),
+    "once": (UNKNOWN, [ended(10, **CRASH)], False, False, False),
+    "no failure": (UNKNOWN, [STOPS[0], ended(10, state="shutdown")], False, False, False),
+    "rewritten times": (UNKNOWN, REWRITTEN, False, False, False),
+    "stops of a server": (SERVER, STOPS, True, True, True),
     "stops, node down since": (
-        "checked",
+        SERVER,
         [replace(t, lost=True) for t in STOPS],
         True,
         True,
         False,
     ),
-    "rare exits": ("guessed", [ended(900, state="complete"), STOPS[1]], False, False, False),
-    "a server's long run": ("server", AFTER_AN_HOUR, True, True, True),
-    "a long run with a check": ("checked", AFTER_AN_HOUR, False, False, False),
-    "runs of a worker": ("worker", STOPS, False, False, False),
-    "runs across an upgrade": ("rolled by 0.5.0", STOPS, False, False, False),
-    "runs as before": ("checked worker", STOPS, False, False, False),
-    "runs before any rollout": ("unknown", STOPS, False, False, False),
+    "a server's long run": (SERVER, AFTER_AN_HOUR, True, True, True),
+    "rare exits": (SERVER, [ended(900, state="complete"), STOPS[1]], False, False, False),
+    "runs of a worker": (WORKER, STOPS, False, False, False),
+    "runs before any rollout": (UNKNOWN, STOPS, False, False, False),
 }
 
 
 @pytest.mark.parametrize("case", HISTORIES)
 def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
     kind, tasks, unhealthy, must_stay_up, blamed = HISTORIES[case]
-    service, record = KINDS[kind]
-    history = TaskHistory.of(service, with_finish_times_corrected([*tasks, running(5)]), record)
+    service = replace(API, counts_as=kind)
+    history = TaskHistory.of(service, with_finish_times_corrected([*tasks, running(5)]))
     assert bool(history.failure_loop_to_report(NOW)) == unhealthy
     assert any(history.failures_delaying_success("id-db_v2", NOW)) == must_stay_up
     assert history.blames_version("id-db_v2", 0.0, NOW) == blamed

@@ -48,10 +48,9 @@ def test_crash_loop_is_reported_even_while_the_tasks_run() -> None:
         [ended(3, ago=30), ended(4, ago=31, slot=2)],
         [ended(3, ago=30), ended(4, ago=601)],
         [ended(3, ago=30), ended(4, ago=60, version="db_v1")],
-        [ended(3, ago=30), ended(4, ago=60, state="complete")],
         [ended(3, ago=30, slot=0, node="a"), ended(4, ago=60, slot=0, node="b")],
     ],
-    ids=["once", "each replica once", "long ago", "with another version", "done", "on two nodes"],
+    ids=["once", "each replica once", "long ago", "with another version", "on two nodes"],
 )
 def test_failures_that_are_no_crash_loop_leave_the_service_synced(tasks: list[Task]) -> None:
     world = world_of(
