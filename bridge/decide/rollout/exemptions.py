@@ -41,6 +41,7 @@ class Gate(Enum):
     SETTLE = auto()
     SUSPECT_ELSEWHERE = auto()  # another service has yet to try the version alone
     DOWN_ELSEWHERE = auto()  # another service is down on both versions since its update
+    FIRST_RUN = auto()  # the service may be a job that has yet to finish
     VAULT_DOWN = auto()  # the lease of the wanted credential cannot be looked up
     STUCK_UPDATE = auto()  # somebody else's update has outlasted `rollout.timeout`
     FAILED_RELEASE = auto()  # somebody's release fails, and tasks of the former one still run
@@ -125,6 +126,16 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
     Gate.WAVE: {**_OUTAGE, **_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.SUSPECT_ELSEWHERE: {**_ROLLBACK, **_EXPIRING, **_REPAIRS},
     Gate.DOWN_ELSEWHERE: {
+        **_OUTAGE,
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Urgency.ENDED: _is_always_exempt,
+        Urgency.LEAKED: _is_always_exempt,
+    },
+    # The service may just as well be a server, which a guess must not keep from working.
+    Gate.FIRST_RUN: {
         **_OUTAGE,
         **_ROLLBACK,
         **_EXPIRING,

@@ -127,11 +127,7 @@ def _hold_if_job_would_rerun(case: AdmissionInput, binding: Binding) -> Hold | N
 
     Return None if the job has finished, and the bridge may scale it to 0 in the same update.
     """
-    return (
-        hold_to_avoid_rerunning_job(case.rollout, binding)
-        if case.rollout.is_treated_as_job
-        else None
-    )
+    return hold_to_avoid_rerunning_job(case.rollout, binding)
 
 
 def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | None:
