@@ -60,6 +60,27 @@ def _declare(lab, name, kind):
     lab.settings(rollout={"bake": "1s", "services": {lab.name(name): {"kind": kind}}})
 
 
+def test_a_migration_without_a_kind_is_not_interrupted_in_its_first_run(lab):
+    _mirror(lab)
+    (runs := lab.folder / "runs").mkdir()
+    script = (
+        "echo begin >>/runs/log; until [ -e /runs/go ]; do sleep 0.2; done; echo end >>/runs/log"
+    )
+    mounts = [{"Type": "bind", "Source": str(runs), "Target": "/runs"}]
+    _create(lab, "migrate", "on-failure", script=script, Mounts=mounts)
+    eventually((runs / "log").exists)
+    lab.rotate("db")
+    lab.settings(rollout={"bake": "1s", "timeout": "10m"})
+    lab.start().wait_for("mirrored", docker_secret=lab.name("db_v2"))
+    eventually(lambda: "may be a job" in lab.status(code=None)["db"]["message"])
+
+    (runs / "go").touch()
+
+    eventually(lambda: _runs(lab, "migrate") == [(1, "complete")])
+    assert "`kind: job`" in lab.status(code=3)["db"]["to_do"]
+    assert (runs / "log").read_text().split() == ["begin", "end"]
+
+
 @pytest.mark.parametrize("replicas", [1, None])
 def test_a_migration_is_not_run_again_and_is_healthy_with_its_kind(lab, replicas):
     _mirror(lab)

@@ -61,9 +61,12 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
         yield _obstacle_with_steps(f"the listed service {name} does not exist", *steps, holds=True)
     for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
-        if job.state == State.ROLLING:
+        service = swarm.service_by_name.get(job.name)
+        if job.state == State.ROLLING and service and not service.is_job:
+            yield Obstacle(f"{job.name} may be a job, so it is left alone until its run ends")
+        elif job.state == State.ROLLING:
             yield Obstacle(f"{job.name} is updated and scaled to 0 once it has finished")
-        elif job.name in swarm.service_by_name:
+        elif service:
             text = f"{job.name} is not updated, since that would run it again"
             steps = advice_steps_for(condition, Reason.WOULD_RERUN, service=job.name)
             yield _obstacle_with_steps(text, *steps, holds=True)

@@ -13,8 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import pairwise
 
 from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.step import (
@@ -29,8 +31,11 @@ from bridge.model.advice.table import (
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
 
 JOB_QUIET_PERIOD = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
@@ -39,9 +44,12 @@ JOB_QUIET_PERIOD = 2.0
 def hold_to_avoid_rerunning_job(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Return the hold that keeps an update from running a job again.
 
-    Return None if the job has finished, and the bridge may scale it to 0 in the same update.
+    Return None if the service is no job. Also return None if the job has finished, and the bridge
+    may scale it to 0 in the same update.
     """
     service, context = rollout.service, rollout.context
+    if not rollout.is_treated_as_job:
+        return _hold_during_first_run(rollout, binding)
     if not service.scales_to_zero:
         why, steps = _why_job_is_held(service)
         steps += _steps_to_finish_rotation_of_held_job(service, binding)
@@ -73,6 +81,43 @@ def hold_to_avoid_rerunning_job(rollout: ServiceRollout, binding: Binding) -> Ho
         _step_to_declare_kind(service, "server", "it never does"),
     )
     return binding.make_hold(Reason.WOULD_RERUN, message, steps=steps)
+
+
+def _hold_during_first_run(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+    """Leave a service that may be a job alone, until its run ends or outlasts ``rollout.timeout``.
+
+    An ``on-failure`` migration looks like a server until it exits with 0. Its attempts after a
+    failure belong to the same run, but between two of them an update interrupts nothing.
+    """
+    service, context = rollout.service, rollout.context
+    if not _may_be_a_job(service) or rollout.status.changes or rollout.history.is_down():
+        return None
+    if not binding.files.references or is_exempt_from(Gate.FIRST_RUN, binding):
+        return None  # it may not work without this change
+    began_at = context.memory.event_time(service.id, _run_began_at(rollout.history), context.now)
+    until = began_at + context.rollout.timeout
+    if context.now >= until:
+        return None
+    message = (
+        f"{service.name} may be a job, so it is left alone until its run ends, at most until"
+        f" {timestamp(until)}. If it should stay up, give it `kind: server`"
+    )
+    return binding.make_hold(Reason.WOULD_RERUN, message, waits=True, until=until)
+
+
+def _may_be_a_job(service: Service) -> bool:
+    return service.may_complete and service.desired_tasks > 0 and has_no_sign_of_its_kind(service)
+
+
+def _run_began_at(history: TaskHistory) -> float:
+    """Return when a service was created, or started again after its latest exit with 0.
+
+    A task that replaces a running one begins no run, or each deploy would delay a server anew.
+    """
+    starts = [history.service.created]
+    for slot in history.slots:
+        starts += [after.created for task, after in pairwise(slot.tasks) if task.exited_with_0]
+    return max(starts)
 
 
 def advice_for_held_job(service: Service) -> str:
@@ -200,12 +245,12 @@ def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
 
 
 def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
-    """Yield the id and time of last change for each job that the bridge may scale to 0.
+    """Yield the ids of jobs with the times from which their holds count, by the engine's clock.
 
-    A change to one of its tasks counts too. The times are by the engine's clock. The bridge
-    remembers them between cycles, because it updates a job only once nothing has changed for
-    ``JOB_QUIET_PERIOD`` seconds.
+    The bridge remembers these times between cycles, so that a clock that is ahead prolongs no hold.
     """
     for service in swarm.services:
         if service.scales_to_zero:
             yield service.id, swarm.history_of(service).changed_at
+        elif _may_be_a_job(service):
+            yield service.id, _run_began_at(swarm.history_of(service))

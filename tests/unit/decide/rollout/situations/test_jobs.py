@@ -216,6 +216,57 @@ def test_kind_job_protects_a_first_run_and_kind_server_replaces_the_guess():
         assert not roll.scales_to_zero
 
 
+FIRST_RUN = replace(ON_FAILURE, completed=False, created=NOW - 100)
+
+
+def is_rolled(service, *earlier_tasks, rollout=SCALES, state="running"):
+    desired, world = scene(service, rollout, state=state, ago=20)
+    tasks = (*earlier_tasks, *(replace(task, created=NOW - 20) for task in world.swarm.tasks))
+    world = replace(world, swarm=replace(world.swarm, tasks=tasks))
+    return bool(actions_of(plan_of(desired, world), RollService))
+
+
+def ended(state, ago):
+    times = {"created": NOW - ago - 5, "seen": NOW - ago}
+    return task_of(FIRST_RUN, "db_v1", number=9, state=state, desired_state="shutdown", **times)
+
+
+def test_a_service_that_may_be_a_job_is_left_alone_in_its_first_run():
+    plan = plan_of(*scene(FIRST_RUN, state="running"))
+    assert not actions_of(plan, RollService)
+    (hold,) = plan.holds
+    assert (hold.reason, hold.waits, hold.until) == (Reason.WOULD_RERUN, True, NOW + 500)
+    assert "`kind: server`" in shown(plan)
+
+
+def test_the_timeout_or_a_sign_of_a_server_ends_the_first_run():
+    assert is_rolled(replace(FIRST_RUN, created=NOW - 600))
+    assert is_rolled(replace(FIRST_RUN, may_complete=False))
+    for kind in (ServiceKind.SERVER, ServiceKind.WORKER):
+        assert is_rolled(FIRST_RUN, rollout=Rollout(services=(ServiceRule("migrate", kind),)))
+
+
+def test_an_attempt_after_a_failure_is_left_alone_but_a_service_that_is_down_is_not():
+    assert not is_rolled(FIRST_RUN, ended("failed", 25))
+    assert is_rolled(FIRST_RUN, ended("failed", 25), state="ready")
+
+
+def test_a_deploy_begins_a_run_only_after_one_that_has_finished():
+    old = replace(FIRST_RUN, created=NOW - 9000)
+    assert not is_rolled(old, ended("complete", 8000))
+    assert is_rolled(old, ended("shutdown", 21))
+
+
+def test_a_first_run_does_not_wait_for_its_file():
+    assert is_rolled(replace(FIRST_RUN, references=()))
+
+
+def test_an_engine_whose_clock_is_ahead_prolongs_no_first_run():
+    ahead = replace(FIRST_RUN, created=NOW + 3600)
+    plan, _ = after(*scene(ahead, state="running"), 1, 602)
+    assert actions_of(plan, RollService)
+
+
 @pytest.mark.parametrize("replicas", [0, 1])
 def test_a_job_gets_a_candidate_after_the_servers(replicas):
     desired, world = scene()
