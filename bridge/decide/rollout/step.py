@@ -18,6 +18,7 @@ from bridge.decide.rollout.binding.bindings import (
     hold_conflicting_files,
     rollback_if_newer_version_is_held,
 )
+from bridge.decide.rollout.judging.records import forget_counts_of_jobs_scaled_up
 from bridge.decide.rollout.reporting.conditions import (
     report_crash_loop,
     report_service_down,
@@ -106,7 +107,7 @@ def plan_rollouts(
     general = Decision(
         holds=tuple(_holds_for_missing_services(context))
     ) + answer_file_field_requests(fields, users, context.swarm)
-    notes = record_restarts(rollouts)
+    notes = (*record_restarts(rollouts), *forget_counts_of_jobs_scaled_up(rollouts))
     general += Decision(chains=each_action_in_own_chain(*notes, *gap_marks))
     return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
