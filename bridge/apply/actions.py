@@ -75,7 +75,7 @@ from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.replaced import write_replaced_versions
 from bridge.model.swarm.fingerprint import fingerprint
-from bridge.model.swarm.spec import scaled_to_zero, spec_with_swaps
+from bridge.model.swarm.spec import spec_with_count, spec_with_swaps
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import (
     CONTENT,
@@ -487,8 +487,8 @@ class Applier:
         if raw["Version"]["Index"] != action.job_index:
             return Outcome(action, Result.MOVED, "the service was changed in the meantime")
         spec = spec_with_swaps(raw["Spec"], action.swaps)
-        if action.scales_to_zero:
-            spec = scaled_to_zero(spec)
+        if action.count is not None:
+            spec = spec_with_count(spec, action.count)
         self._swarm.update_service(action.service_id, action.job_index, spec)
         return Outcome(action, Result.DONE)
 

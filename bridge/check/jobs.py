@@ -79,12 +79,10 @@ def _describe_when_job_runs_again(service: Service) -> str:
     if service.started_by_cronjob and service.is_scaled_up_for_each_run:
         return f"{message}: swarm-cronjob runs it again when it is due"
     if not service.is_scaled_up_for_each_run:
-        return f"{message}: it runs again only when its count is raised, not by `--force` alone"
+        return f"{message}: it runs again when its count is raised, or by `--force`"
     if service.replicated_job:
-        message += ": the next deploy runs it again, as every deploy does"
-    else:
-        message += ", which removes its tasks and their logs: the next deploy runs it again"
-    return f"{message}; if cron is to start it with `--force`, give it `on_finished_job: hold`"
+        return f"{message}: the next deploy runs it again, as every deploy does"
+    return f"{message}, which removes its tasks and their logs: the next deploy runs it again"
 
 
 def _job_holds_alias_switch_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:

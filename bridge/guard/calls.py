@@ -17,7 +17,6 @@ from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, OutdatedObject
 from bridge.guard.requests import (
-    COUNTS,
     secret_references_in,
     task_count_in,
     typed_body_field,
@@ -28,7 +27,7 @@ from bridge.guard.rules import (
     changed_saved_alias_labels,
     check_saved_alias_labels,
     labels_inherited_from_former_alias,
-    rollout_records_with_new_baseline,
+    rollout_records_to_check,
 )
 from bridge.guard.shown import Json, bridge_labels, filter_fields
 from bridge.guard.writes import (
@@ -43,6 +42,7 @@ from bridge.model.stored.alias import labels_of_other_tools
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK_LABEL, Reference
+from bridge.model.swarm.spec import spec_with_count
 from bridge.model.versions.labels import INSTANCE, WOKEN
 
 _ID = re.compile("[a-z0-9]{25}")
@@ -231,7 +231,8 @@ class _DockerApiRequest:
         self._write_labels("secret", raw, wanted)
 
     def _check_new_rollout_records(self, present: DockerSecret, labels: dict[str, str]) -> None:
-        records = rollout_records_with_new_baseline(present.labels, labels)
+        new_baselines, higher_counts = rollout_records_to_check(present.labels, labels)
+        records = new_baselines | higher_counts
         if not records:
             return
         if not all(map(_ID.fullmatch, records)):
@@ -244,10 +245,13 @@ class _DockerApiRequest:
             ref for raw in listed for ref in secret_references_in(raw["Spec"])
         )
         docker_secrets = named | self._docker_secrets_of_entry(labels[SECRET])
-        for service_id, record in records.items():
+        for service_id, record in new_baselines.items():
             self.rules.check_rollout_record(
                 labels[SECRET], record, services[service_id], docker_secrets
             )
+        for service_id, record in higher_counts.items():
+            service = services[service_id]
+            self.rules.check_recorded_count(record, service, self._own_secrets_of(service))
 
     def remove_secret(self) -> None:
         present = _parse_docker_secret(self._get(f"/secrets/{self.object_id}"))
@@ -296,6 +300,13 @@ class _DockerApiRequest:
         raw = self._get(f"/services/{self.object_id}")
         self._require_current_version_index(raw)
         spec, after = raw["Spec"], secret_references_in(self.body)
+        before = secret_references_in(spec)
+        if after == before and task_count_in(spec) == 0 and (count := task_count_in(self.body)):
+            return self._restore_count(raw, count)
+        return self._update_references(raw, after)
+
+    def _update_references(self, raw: Json, after: list[Reference]) -> Any:
+        spec = raw["Spec"]
         labels, before = spec.get("Labels") or {}, secret_references_in(spec)
         woken = typed_body_field(self.body, str, "Labels", WOKEN)
         if woken == labels.get(WOKEN):
@@ -310,8 +321,7 @@ class _DockerApiRequest:
         to_zero = task_count_in(self.body) == 0 and task_count_in(spec) != 0
         self.rules.check_service_update(raw, after, woken, docker_secrets, to_zero=to_zero)
         if to_zero:
-            (mode,) = spec["Mode"]
-            spec["Mode"][mode][COUNTS[mode]] = 0
+            spec = spec_with_count(spec, 0)
         if after != before:
             _set_references(spec, after)
         if woken:
@@ -326,6 +336,22 @@ class _DockerApiRequest:
         self.record(write)
         self._update_object_unless_changed("service", raw, spec)
         return {}
+
+    def _restore_count(self, raw: Json, count: int) -> Any:
+        self.rules.check_restored_count(raw, count, self._own_secrets_of(raw))
+        subject, message = f"service {raw['Spec']['Name']}", f"its count is set back to {count}"
+        self.record(AllowedWrite(write=WriteVerb.UPDATE, object=subject, message=message))
+        self._update_object_unless_changed("service", raw, spec_with_count(raw["Spec"], count))
+        return {}
+
+    def _own_secrets_of(self, service: Json) -> dict[str, DockerSecret]:
+        """Return all Docker secrets of those entries of which a service has a version or alias."""
+        references = secret_references_in(service["Spec"])
+        named = self._read_referenced_secrets(references)
+        docker_secrets: dict[str, DockerSecret] = {}
+        for name in self.rules.own_secret_names_in(references, named):
+            docker_secrets |= self._docker_secrets_of_entry(name)
+        return docker_secrets
 
     # --- the engine ------------------------------------------------------------------------------
 

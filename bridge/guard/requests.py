@@ -11,7 +11,7 @@ from bridge.model.versions.labels import PREFIX
 
 _T = TypeVar("_T")
 
-COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "TotalCompletions"}
+_COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "TotalCompletions"}
 """The key of a service's count, by its mode. The global modes have none."""
 
 
@@ -78,7 +78,7 @@ def task_count_in(spec: object) -> int | None:
     """Return how many tasks a spec runs; None if it gives no count."""
     if typed_body_field(spec, dict, "Mode", "ReplicatedJob").get("MaxConcurrent") == 0:
         return 0  # release 0.2.0 scaled a job in this way
-    for mode, key in COUNTS.items():
+    for mode, key in _COUNTS.items():
         if typed_body_field(spec, dict, "Mode", mode).get(key) is not None:
             return typed_body_field(spec, int, "Mode", mode, key)
     return None

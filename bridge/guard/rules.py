@@ -218,12 +218,55 @@ class GuardRules:
             message = f"{service['Spec']['Name']} has no {reference.secret_name} of {name} there"
             raise GuardRefusal(GuardRule.RECORD, message)
 
+    def check_recorded_count(
+        self, record: RollRecord, service: Json, docker_secrets: DockerSecrets
+    ) -> None:
+        """Allow a roll record to keep only a count that the service has, or an earlier one kept."""
+        count = task_count_in(service["Spec"]) or 0
+        if record.scaled_from <= max(count, self._recorded_count(service, docker_secrets)):
+            return
+        if record.index < service["Version"]["Index"]:
+            raise OutdatedObject  # somebody has scaled it since the bridge decided
+        message = f"{service['Spec']['Name']} has no count of {record.scaled_from}"
+        raise GuardRefusal(GuardRule.RECORD, message)
+
+    def check_restored_count(
+        self, service: Json, count: int, docker_secrets: DockerSecrets
+    ) -> None:
+        """Allow a job at 0 its recorded count, right after somebody's ``--force``.
+
+        Args:
+            docker_secrets: All of the instance's secrets that the job has.
+        """
+        spec = service["Spec"]
+        name = spec["Name"]
+        if GUARD_LABEL in (spec.get("Labels") or ()):
+            raise GuardRefusal(GuardRule.SERVICE, f"{name} is a guard")
+        if not _is_replicated_and_runs_to_completion(spec):
+            raise GuardRefusal(
+                GuardRule.SERVICE, f"{name} is no replicated job, so its count is fixed"
+            )
+        if _force_counter(spec) <= _force_counter(service.get("PreviousSpec") or spec):
+            raise GuardRefusal(GuardRule.SERVICE, f"nobody has started {name} with `--force`")
+        if not 0 < count <= self._recorded_count(service, docker_secrets):
+            raise GuardRefusal(GuardRule.SERVICE, f"{name} was not scaled to 0 from {count}")
+
+    def _recorded_count(self, service: Json, docker_secrets: DockerSecrets) -> int:
+        """Return the highest count of a service that the instance's roll records keep."""
+        label = ROLL + service["ID"]
+        records = (
+            RollRecord.read(each.labels[label])
+            for each in docker_secrets.values()
+            if label in each.labels and secret_name_in_labels(each.labels, self.instance)
+        )
+        return max((record.scaled_from for record in records if record), default=0)
+
     def secrets_with_changed_references(
         self, service: Json, after: Collection[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
         """Return the names of the instance's secrets whose references an update changes."""
         changed = set(secret_references_in(service["Spec"])).symmetric_difference(after)
-        return self._own_secret_names_in(changed, docker_secrets)
+        return self.own_secret_names_in(changed, docker_secrets)
 
     def check_service_update(
         self,
@@ -267,7 +310,7 @@ class GuardRules:
         references = secret_references_in(spec) + secret_references_in(
             service.get("PreviousSpec") or {}
         )
-        if self._own_secret_names_in(references, docker_secrets):
+        if self.own_secret_names_in(references, docker_secrets):
             return True
         names = (*self._listed, *secret_request_labels(spec.get("Labels") or {}))
         return any(
@@ -276,9 +319,10 @@ class GuardRules:
             for secret in self.configured(name)
         )
 
-    def _own_secret_names_in(
+    def own_secret_names_in(
         self, references: Iterable[Reference], docker_secrets: DockerSecrets
     ) -> set[str]:
+        """Return the names of the instance's secrets that some of the references belong to."""
         named = (docker_secrets.get(reference.secret_id) for reference in references)
         return {
             name
@@ -324,18 +368,25 @@ class GuardRules:
         return (fields,) if isinstance(fields, FileFields) else ()
 
 
-def rollout_records_with_new_baseline(present: Labels, wanted: Labels) -> dict[str, RollRecord]:
-    """Return the roll records that give a service something new to return to, by its id."""
+def rollout_records_to_check(
+    present: Labels, wanted: Labels
+) -> tuple[dict[str, RollRecord], dict[str, RollRecord]]:
+    """Return the roll records that give a service something new to return to, by its id.
+
+    The first result has those with a new baseline, and the second those with a higher count.
+    """
     changed = {label: text for label, text in wanted.items() if present.get(label) != text}
     before = read_labels_with_prefix(
         {label: present.get(label, "") for label in changed}, ROLL, RollRecord.read
     )
-    return {
-        service_id: record
-        for service_id, record in read_labels_with_prefix(changed, ROLL, RollRecord.read).items()
-        if record.before
-        and (service_id not in before or before[service_id].before != record.before)
-    }
+    new_baselines, higher_counts = {}, {}
+    for service_id, record in read_labels_with_prefix(changed, ROLL, RollRecord.read).items():
+        former = before.get(service_id, RollRecord(before=(), index=0, at=""))
+        if record.before and record.before != former.before:
+            new_baselines[service_id] = record
+        if record.scaled_from > max(former.scaled_from, 0):
+            higher_counts[service_id] = record
+    return new_baselines, higher_counts
 
 
 def changed_saved_alias_labels(present: Labels, wanted: Labels) -> dict[str, str]:
@@ -382,6 +433,10 @@ def _check_job_update(spec: Json, *, to_zero: bool, moves: bool) -> None:
         raise GuardRefusal(GuardRule.SERVICE, f"{name} is no replicated job, so its count is fixed")
     if (to_zero or _is_job(spec)) and not moves:
         raise GuardRefusal(GuardRule.SERVICE, f"the job {name} is updated only with a reference")
+
+
+def _force_counter(spec: Json) -> int:
+    return int(spec["TaskTemplate"].get("ForceUpdate") or 0)
 
 
 def _is_job(spec: Json) -> bool:

@@ -119,6 +119,44 @@ def test_a_count_changes_only_to_zero_for_a_job_and_with_its_references(lab: Lab
         assert lab.swarm.service(lab.name(name))["Spec"]["Mode"] == result, (name, mode)
 
 
+def test_only_a_forced_job_gets_a_count_back_and_no_more_than_it_had(lab: Lab) -> None:
+    swarm = GuardedSwarm(lab)
+    old, new = (swarm.reference(name, "mine") for name in ("db_v1", "db_v2"))
+
+    def record(name: str, count: int) -> str:
+        text = json.dumps({"at": "2026-01-01T00:00:00Z", "index": 10**9, "scaled": count})
+        labels = swarm.labels("db") | {f"{PREFIX}roll.{swarm.ids[name]}": text}
+        return _rule(swarm, swarm.write("secrets", "db_v2", {"Labels": labels}))
+
+    def scale(name: str, count: int) -> str:
+        template = {"ContainerSpec": {"Secrets": [new]}}
+        body = {"TaskTemplate": template, "Mode": {"Replicated": {"Replicas": count}}}
+        return _rule(swarm, swarm.write("services", name, body))
+
+    def force(name: str) -> None:
+        def change(spec: dict[str, Any]) -> None:
+            spec["TaskTemplate"]["ForceUpdate"] += 1
+            spec["Mode"]["Replicated"]["Replicas"] = 0
+
+        lab.swarm.update_service(lab.name(name), change)
+
+    swarm.add_unplaced("backup", {"Replicated": {"Replicas": 2}}, "none", old)
+    assert [record("backup", 3), record("backup", 2), scale("backup", 0)] == ["record", "", ""]
+    assert [record("backup", 3), scale("backup", 2)] == ["record", "service"]
+    force("backup")
+    assert [scale("backup", count) for count in (3, -1, 2)] == ["service", "service", ""]
+    assert lab.swarm.service(lab.name("backup"))["Spec"]["Mode"] == {"Replicated": {"Replicas": 2}}
+
+    swarm.add_unplaced("stopped", {"Replicated": {"Replicas": 0}}, "none", new)
+    force("stopped")
+    assert [record("stopped", 1), scale("stopped", 1)] == ["record", "service"]
+
+    swarm.add_unplaced("server", {"Replicated": {"Replicas": 2}}, "any", new)
+    assert record("server", 2) == ""
+    force("server")
+    assert scale("server", 2) == "service"
+
+
 def test_an_own_secret_may_leave_its_stack_and_join_none(lab: Lab) -> None:
     swarm = GuardedSwarm(lab)
     own, shop = swarm.labels("db", adopted="x"), {STACK_LABEL: "shop"}

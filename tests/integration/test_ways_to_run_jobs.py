@@ -65,7 +65,6 @@ def test_every_job_runs_when_it_is_next_due(lab):
     for service in ("backup", "dump"):
         assert site.status_of(service)["reason"] == "WouldRerun"
         site.runs_with("one", service, starts[service])
-        starts[service] = site.advised_command(service)
         site.configure(bridge, service, on_finished_job="scale_to_zero")
 
     output = wait(lab, *UNUSED)
@@ -99,6 +98,30 @@ def test_every_job_runs_when_it_is_next_due(lab):
     assert not site.is_at_zero("api")
     site.runs_with("four", "api", lambda: site.configure(bridge, "api", kind="server"))
     wait(lab, *UNUSED)
+
+
+def test_force_runs_a_job_that_the_bridge_has_scaled_to_0_but_none_that_an_operator_has(lab):
+    lab.behind_guard()
+    lab.secret("key", {}, alias=True)
+    site = Site(lab, {"backup": (JOB, {**ONCE, "replicas": 2})})
+    site.write("one")
+    lab.sync()
+    assert site.deployer.deploy(), site.deployer.failures
+    eventually(lambda: site.values("backup") == ["one", "one"])
+    bridge = lab.start()
+    site.write("two")
+    bridge.wait_for("rolling", docker_secret=lab.name("key_v2"))
+    eventually(lambda: site.is_at_zero("backup"))
+
+    site.force("backup")
+
+    eventually(lambda: site.values("backup") == ["one", "one", "two", "two"])
+    bridge.wait_for("good", docker_secret=lab.name("key_v2"))
+    eventually(lambda: '"scaled"' not in str(lab.swarm.secret(lab.name("key_v2"))))
+    site.docker("service", "scale", "--detach", f"{site.name('backup')}=0")
+    site.force("backup")
+    eventually(lambda: "runs nothing at 0" in site.status_of("backup")["message"])
+    assert site.is_at_zero("backup")
 
 
 def test_a_failing_job_is_reported_although_no_version_is_good(lab):

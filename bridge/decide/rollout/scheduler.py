@@ -13,13 +13,14 @@ see ``first_service.py``.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.admitting.waves import waves_for
 from bridge.decide.rollout.first_service import FirstServices
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
 from bridge.decide.services.observed import is_bridge_service
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
@@ -38,13 +39,13 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     Each update is a ``Chain``: a sequence of actions that first writes the rollout records, and
     then updates the service.
     """
+    chains: list[Chain] = list(_updates_that_start_forced_jobs(rollouts))
     places = _Places(rollouts, context)
     own, earlier = _bridge_service_and_services_due_before_it(rollouts, context)
     awaited = _services_to_update_before_bridge(own, earlier, context)
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
 
-    chains: list[Chain] = []
     for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
         if rollout is own and awaited:
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
@@ -60,6 +61,19 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             chains.append(chain)
             places.take(rollout)
     return tuple(chains)
+
+
+def _updates_that_start_forced_jobs(rollouts: Sequence[ServiceRollout]) -> Iterator[Chain]:
+    """Yield the updates that give jobs their count back, and defer those jobs' other changes.
+
+    Such an update stops no task, so it waits for none. Any other write would hide the ``--force``.
+    """
+    for rollout in rollouts:
+        if action := update_to_start_forced_job(rollout):
+            rollout.defer_changes(
+                b.make_hold(Reason.WAITING_FOR_TURN, action.why, waits=True) for b in rollout.ready
+            )
+            yield (action,)
 
 
 class _Places:
@@ -331,7 +345,7 @@ def _actions_to_update_service(rollout: ServiceRollout) -> Chain:
         reason=reason,
         why=why,
         job_index=service.index if scales_to_zero or service.is_job else None,
-        scales_to_zero=scales_to_zero,
+        count=0 if scales_to_zero else None,
     )
     if backoff := backoff_of(action, rollout.context):
         rollout.hold_change(hold_for_backoff(rollout.ready[0].name, service.name, backoff))

@@ -357,7 +357,8 @@ class RollService:
             changed since, nothing is written. Changes of labels or scale do not affect it.
         job_index: For a job: the service's version index when it had no task left to run. If the
             index has changed, a run may have started, so the job is not updated.
-        scales_to_zero: Whether the update also sets the count of a finished job to 0.
+        count: A job's new count: 0 once it has finished, or its former one after a ``--force``. The
+            latter update has no ``swaps``. None leaves the count as it is.
     """
 
     service_id: str
@@ -367,7 +368,7 @@ class RollService:
     reason: Reason
     why: str
     job_index: int | None = None
-    scales_to_zero: bool = False
+    count: int | None = None
 
     @property
     def summary(self) -> str:
@@ -377,8 +378,10 @@ class RollService:
     @property
     def changes(self) -> str:
         """A description of all that the update changes."""
+        if not self.swaps:
+            return f"scale it to {self.count}"
         moves = ", ".join(swap.summary for swap in self.swaps)
-        return f"{moves}, and scale it to 0" if self.scales_to_zero else moves
+        return moves if self.count is None else f"{moves}, and scale it to {self.count}"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -99,14 +99,13 @@ def spec_with_swaps(spec: Mapping[str, Any], swaps: Iterable[Swap]) -> dict[str,
     return {**spec, "TaskTemplate": template}
 
 
-def scaled_to_zero(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy of a replicated service's or job's Spec with its count set to 0."""
+def spec_with_count(spec: Mapping[str, Any], count: int) -> dict[str, Any]:
+    """Return a copy of a replicated service's or job's Spec with another count."""
     mode = spec["Mode"]
     if "ReplicatedJob" in mode:
-        # This is the count that ``docker service scale`` raises again.
-        job = {**mode["ReplicatedJob"], "TotalCompletions": 0}
+        job = {**mode["ReplicatedJob"], "TotalCompletions": count}
         return {**spec, "Mode": {"ReplicatedJob": job}}
-    return {**spec, "Mode": {"Replicated": {**mode["Replicated"], "Replicas": 0}}}
+    return {**spec, "Mode": {"Replicated": {**mode["Replicated"], "Replicas": count}}}
 
 
 def references_after_swap(references: Iterable[RawReference], swap: Swap) -> list[RawReference]:

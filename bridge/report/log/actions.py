@@ -190,12 +190,7 @@ def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[
                 ),
             )
         case RollService():
-            is_rollback = action.reason == Reason.GOING_BACK
-            service = action.service_name
-            return tuple(
-                _subject_of_secret_swap(swap, service, versions, is_rollback=is_rollback)
-                for swap in action.swaps
-            )
+            return _subjects_of_service_update(action, versions)
         case WakeUpdater():
             rolled = view.versions_rolling_to(instance, action.service_id) if view else ()
             facts = tuple(_version_subject(version, action.service_name) for version in rolled)
@@ -242,6 +237,19 @@ def _version_subject(version: SecretVersion, service: str) -> ActionSubject:
 def _service_name(service_id: str, view: SwarmView | None) -> str:
     service = view.service_by_id.get(service_id) if view else None
     return service.name if service else ""
+
+
+def _subjects_of_service_update(
+    action: RollService, versions: Mapping[str, SecretVersion]
+) -> tuple[ActionSubject, ...]:
+    service = action.service_name
+    if not action.swaps:
+        return (ActionSubject(service=service),)  # it only sets a job's count
+    is_rollback = action.reason == Reason.GOING_BACK
+    return tuple(
+        _subject_of_secret_swap(swap, service, versions, is_rollback=is_rollback)
+        for swap in action.swaps
+    )
 
 
 def _subject_of_secret_swap(

@@ -130,7 +130,7 @@ class Metrics:
                 self._rotating[create.secret] = create.docker_name, created
                 lag = max(0.0, report.at - created)
                 self._rotation_lag.labels(names.MIRRORED).observe(lag, _exemplar_labels(rotation))
-            case RollService() as roll:
+            case RollService() as roll if roll.swaps:
                 is_rollback = roll.reason == Reason.GOING_BACK
                 self._rolls.labels(names.WENT_BACK if is_rollback else names.BEGUN).inc()
             case Annotate(log_event=Event.CONVERGED) as note:

@@ -327,6 +327,27 @@ def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
     )
 
 
+def forget_counts_of_jobs_scaled_up(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
+    """Yield label writes that drop the recorded count of each job that has a count again.
+
+    Otherwise a ``--force`` would also start a job that an operator has scaled to 0 since.
+    """
+    for rollout in rollouts:
+        job = rollout.service
+        if job.always_restarts or not job.desired_tasks:
+            continue
+        if job.torn or rollout.ready or rollout.notes:
+            continue  # another write of this cycle may concern the same label
+        for binding in rollout.bindings.values():
+            for version in binding.target.all_versions:
+                record = version.records.get(job.id)
+                # At the record's own index, the update that scales the job to 0 is yet to come.
+                if record and record.scaled_from and record.index < job.index:
+                    put = {ROLL + job.id: replace(record, scaled_from=0).write()}
+                    why = f"{job.name} has a count again"
+                    yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
 def record_skipped_rollouts(rollout: ServiceRollout) -> None:
     """Mark a rollout as done without updating the service, if it already has the same value."""
     service, at = rollout.service, timestamp(rollout.context.now)

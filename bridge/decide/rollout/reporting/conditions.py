@@ -16,6 +16,7 @@ from bridge.decide.rollout.situations.jobs import (
     scaled_to_zero_message,
     steps_to_declare_job_or_server,
     steps_to_run_job,
+    update_to_start_forced_job,
 )
 from bridge.decide.rollout.situations.joint_retries import steps_to_retry_secrets_together
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
@@ -209,12 +210,15 @@ def report_job_scaled_to_zero(rollout: ServiceRollout) -> None:
     """Report a job that is scaled to 0, with the advice on how to run it.
 
     Report it as unhealthy if somebody has tried to start it with `docker service update --force`,
-    because that starts no task at 0 replicas.
+    and the bridge cannot give it its count back.
     """
     service, swarm = rollout.service, rollout.context.swarm
     if service.desired_tasks or not (service.is_job and service.is_scalable):
         return
-    if _was_force_updated_at_zero_replicas(service, swarm):
+    if update := update_to_start_forced_job(rollout):
+        for name in rollout.bindings:
+            rollout.report(name, State.ROLLING, Reason.ROLLING, update.why)
+    elif _was_force_updated_at_zero_replicas(service, swarm):
         message = "it was started with `--force`, which runs nothing at 0"
         _report_unhealthy(rollout, message, steps_to_run_job(service, swarm))
     elif note := scaled_to_zero_message(service, swarm):

@@ -7,14 +7,17 @@ Scaling to 0 stops a service, so two things must be known: that the service is a
 something will raise its count again. Only the spec or the user can say that it is a job, since a
 server that the engine stops as unhealthy may exit with 0 too. The update is not repeated if anybody
 has written the job since it was found finished, because any write may have started a run.
+
+``docker service update --force`` runs nothing at 0. So the rollout record keeps the former count,
+and a ``--force`` gets it back.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from itertools import pairwise
 
+from bridge.decide.context import backoff_of
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
@@ -29,6 +32,7 @@ from bridge.model.advice.table import (
     RENDER_NEXT_RUN,
 )
 from bridge.model.configuration.desired import ServiceKind
+from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind
@@ -152,19 +156,9 @@ def _why_job_is_held(service: Service) -> tuple[str, Steps]:
     if service.is_scaled_up_for_each_run:
         return "`on_finished_job` is `hold` for it", (scale_to_zero,)
 
-    cause = (
-        "somebody starts it with `--force`" if service.was_ever_forced else "no deploy starts it"
-    )
-    start = _scale_command(service, service.count)
-    if not service.replicated_job:
-        # Unlike `scale`, this also runs it if it has finished and still has its count.
-        options = "--detach", "--force", "--replicas", str(service.count)
-        start = Shell(("docker", "service", "update", *options, name))
-    steps = (
-        Step(f"start {name} with its count from now on", start),
-        replace(scale_to_zero, then=True),
-    )
-    return f"{cause}, so it might never run at a count of 0", steps
+    if service.was_ever_forced:
+        return "at 0, its `--force` would work only while a bridge runs", (scale_to_zero,)
+    return "no deploy would raise its count again", (scale_to_zero,)
 
 
 def _steps_to_finish_rotation_of_held_job(service: Service, binding: Binding) -> Steps:
@@ -242,6 +236,30 @@ def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
         return 0
     record = swarm.latest_rollout_record(job)
     return record.scaled_from if record else 0
+
+
+def update_to_start_forced_job(rollout: ServiceRollout) -> RollService | None:
+    """Return the update that gives a job its count back, if ``--force`` has reached it at 0.
+
+    Return None if somebody else has scaled the job to 0, and while a failed update backs off.
+    """
+    job = rollout.service
+    if job.torn or not (job.is_job and job.last_write_forced) or _has_max_concurrent_of_zero(job):
+        return None
+    count = replicas_before_scaling_to_zero(job, rollout.context.swarm)
+    if not count:
+        return None
+    action = RollService(
+        service_id=job.id,
+        service_name=job.name,
+        template=job.template,
+        swaps=(),
+        reason=Reason.WISHED,
+        why=f"it was started with `--force` at 0, so it gets its count of {count} back",
+        job_index=job.index,
+        count=count,
+    )
+    return None if backoff_of(action, rollout.context) else action
 
 
 def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:

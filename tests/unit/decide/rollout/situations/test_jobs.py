@@ -9,12 +9,12 @@ import pytest
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message
 from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
-from bridge.model.cycle.actions import RollService
-from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.actions import Annotate, RollService, backoff_key_of
+from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import ServiceMode
-from bridge.model.swarm.spec import scaled_to_zero
+from bridge.model.swarm.spec import spec_with_count
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step
 from tests.support.builders import (
@@ -48,7 +48,7 @@ def held(*args, **kwargs):
 @pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB, SCHEDULED])
 def test_a_finished_job_is_updated_and_scaled_to_0_in_one_write(service):
     (roll,) = actions_of(plan_of(*scene(service)), RollService)
-    assert (roll.scales_to_zero, roll.job_index) == (True, service.index)
+    assert (roll.count, roll.job_index) == (0, service.index)
     assert [swap.to_name for swap in roll.swaps] == ["db_v2"]
 
 
@@ -69,14 +69,14 @@ def test_a_plan_shows_the_new_count():
     ],
 )
 def test_only_the_count_changes(mode, scaled):
-    assert scaled_to_zero({"Name": "a", "Mode": mode}) == {"Name": "a", "Mode": scaled}
+    assert spec_with_count({"Name": "a", "Mode": mode}, 0) == {"Name": "a", "Mode": scaled}
 
 
 @pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB])
 def test_a_job_at_0_is_updated_like_any_service_without_tasks(service):
     plan = plan_of(*scene(replace(service, desired_tasks=0), Rollout()))
     (roll,) = actions_of(plan, RollService)
-    assert not roll.scales_to_zero
+    assert roll.count is None
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,7 @@ def test_the_general_key_scales_only_a_certain_job_that_is_started_again(case):
     assert held(service).state != State.SYNCED
     own_keys = replace(SCALES, services=(ServiceRule("migrate", ServiceKind.JOB, True),))
     (roll,) = actions_of(plan_of(*scene(service, own_keys)), RollService)
-    assert roll.scales_to_zero
+    assert roll.count == 0
 
 
 def test_a_task_that_was_stopped_as_unhealthy_has_not_finished():
@@ -153,7 +153,7 @@ def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_jo
     assert held(ON_FAILURE, own_key, labels=labels).state != State.SYNCED
     running = scene(replace(ON_FAILURE, completed=False), own_key, "running", labels=labels)
     (roll,) = actions_of(plan_of(*running), RollService)
-    assert not roll.scales_to_zero
+    assert roll.count is None
 
 
 @pytest.mark.parametrize(
@@ -168,16 +168,59 @@ def test_a_job_at_0_is_named_with_the_command_that_runs_it(service, count):
 @pytest.mark.parametrize(
     ("fields", "state"),
     [
-        ({"last_write_forced": True, "scales_to_zero": True}, State.DEGRADED),
         ({}, State.DEGRADED),
         ({"scales_to_zero": True}, State.SYNCED),
     ],
-    ids=["just now", "before the latest rotation", "its own key"],
+    ids=["before the latest rotation", "its own key"],
 )
 def test_a_forced_start_that_has_run_nothing_is_reported(fields, state):
     condition = at_zero(MIGRATE, was_ever_forced=True, **fields)
     assert condition.state == state
     assert "no run has worked" not in condition.message
+
+
+def scaled(service, count, newest=2, memory=None, **fields):
+    """Return the plan for a job whose record says that the bridge has scaled it from ``count``."""
+    at = timestamp(NOW - 50)
+    record = RollRecord(before=(), index=9, at=at, done=at, untried=True, scaled_from=count)
+    references = service_of("migrate", "db_v2").references
+    job = replace(service, **{"references": references, "desired_tasks": 0, **fields})
+    secrets = [secret_of(2, labels=GOOD | {RECORD: record.write()}), secret_of(3)][: newest - 1]
+    world = world_of(document(newest), secrets, [job], [])
+    return plan_of(desired_of("migrate"), world, memory or Memory())
+
+
+@pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB])
+@pytest.mark.parametrize("newest", [2, 3])
+def test_force_gives_a_job_its_count_back_before_any_other_update(service, newest):
+    plan = scaled(service, 3, newest, last_write_forced=True)
+    (roll,) = actions_of(plan, RollService)
+    assert (roll.count, roll.swaps, roll.job_index) == (3, (), service.index)
+    assert plan.conditions[0].state == State.ROLLING
+    assert "scale it to 3" in roll.summary
+
+
+@pytest.mark.parametrize(
+    ("count", "fields"),
+    [(3, {}), (0, {"last_write_forced": True}), (3, {"last_write_forced": True, "torn": True})],
+    ids=["not forced", "scaled by somebody else", "inconsistent read"],
+)
+def test_no_other_job_at_0_is_started(count, fields):
+    assert not actions_of(scaled(MIGRATE, count, **fields), RollService)
+
+
+def test_a_count_that_cannot_be_given_back_is_reported():
+    (roll,) = actions_of(scaled(MIGRATE, 3, last_write_forced=True), RollService)
+    backoff = Backoff(tries=1, until=NOW + 9, reason=Reason.SWARM_REFUSED, message="no")
+    memory = Memory(backoffs={backoff_key_of(roll): backoff})
+    plan = scaled(MIGRATE, 3, memory=memory, last_write_forced=True)
+    assert (plan.chains, plan.conditions[0].state) == ((), State.DEGRADED)
+
+
+@pytest.mark.parametrize(("index", "counts"), [(10, [0]), (9, [])])
+def test_the_count_is_forgotten_once_the_job_has_one_again(index, counts):
+    notes = actions_of(scaled(MIGRATE, 3, desired_tasks=1, index=index), Annotate)
+    assert [RollRecord.read(n.put[RECORD]).scaled_from for n in notes if RECORD in n.put] == counts
 
 
 def test_a_job_that_no_scale_would_run_gets_other_advice():
@@ -213,7 +256,7 @@ def test_kind_job_protects_a_first_run_and_kind_server_replaces_the_guess():
     as_server = replace(SCALES, services=(ServiceRule("migrate", ServiceKind.SERVER),))
     for service in (ON_FAILURE, MIGRATE):
         (roll,) = actions_of(plan_of(*scene(service, as_server)), RollService)
-        assert not roll.scales_to_zero
+        assert roll.count is None
 
 
 FIRST_RUN = replace(ON_FAILURE, completed=False, created=NOW - 100)
@@ -284,14 +327,6 @@ def test_a_job_with_completions_is_at_zero_only_if_it_allows_no_task(concurrent,
     job = replace(MIGRATE, completions=1, desired_tasks=concurrent)
     _, world = scene(job)
     assert bool(scaled_to_zero_message(job, world.swarm)) == is_at_zero
-
-
-@pytest.mark.parametrize(
-    ("job", "command"),
-    [(MIGRATE, "update --detach --force --replicas 1 migrate"), (REPLICATED_JOB, "scale")],
-)
-def test_a_job_that_no_deploy_starts_gets_the_command_that_runs_it(job, command):
-    assert f"docker service {command}" in shown(plan_of(*scene(replace(job, stack=""))))
 
 
 def test_a_failed_job_that_is_held_shows_both_its_error_and_its_hold():
