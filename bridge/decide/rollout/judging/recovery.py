@@ -18,6 +18,7 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
+from bridge.decide.services.unknown_kind import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
@@ -47,6 +48,15 @@ STEPS_WITHOUT_VERDICT: Steps = (
 
 def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the advice for a service that fails both on the version and on the former one."""
+    service, steps = rollout.service, _steps_to_end_outage(rollout, version)
+    if may_need_kind_setting(service, rollout.context.swarm):
+        # A worker with a health check counts as a server, so no try would ever succeed.
+        as_worker, _ = steps_to_declare_kind(service.name)
+        return *steps, as_worker
+    return steps
+
+
+def _steps_to_end_outage(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     release_steps = steps_if_deploy_may_have_broken_service(rollout, version)
     if not release_steps:
         return STEPS_WITHOUT_VERDICT
@@ -146,7 +156,10 @@ def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> 
     if is_spent or not rollout.has_stayed_up:
         return False
     # With `start-first` the old tasks have stayed up all along, which shows nothing new.
-    return rollout.context.now >= _retry_backoff_ends_at(rollout, binding)
+    due_at = _retry_backoff_ends_at(rollout, binding)
+    if rollout.context.now < due_at:
+        rollout.wake.append(due_at)  # the hold has no such time for a worker, whose tasks are young
+    return rollout.context.now >= due_at
 
 
 def has_used_up_retries_on_healthy_service(version: SecretVersion, rollout: ServiceRollout) -> bool:

@@ -6,6 +6,7 @@ from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.restarts import read_restarts
 from bridge.model.text.times import timestamp
+from bridge.report.next_step import next_step
 from tests.support.fakes import FLAWED, Failing
 from tests.support.one_service import OneService
 
@@ -99,6 +100,7 @@ def test_a_worker_with_a_health_check_confirms_nothing_until_it_has_its_kind(gue
     rotate(scene)
     scene.seconds_pass(90)
     assert not scene.version(2).good
+    assert "api: {kind: worker}" in next_step(scene.status()[1])
     scene.configure_rollout(services=(ServiceRule("api", ServiceKind.WORKER),))
     scene.until(lambda: scene.version(1).unused, 240)
 
