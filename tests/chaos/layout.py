@@ -3,7 +3,7 @@
 The first stack has four servers, and is deployed with ``render``. The second names only the
 aliases, and its file never changes. It has a server, a migration (``restart: none``, under
 ``scale_to_zero``), a timer that runs for 2 s after each delay of 20 s, and a worker with runs of 8
-to 40 s. None of them has a ``kind``.
+to 40 s. Only the last two have a ``kind``.
 """
 
 from __future__ import annotations

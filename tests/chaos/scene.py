@@ -152,7 +152,11 @@ class Scene:
                 "timeout": f"{layout.TIMEOUT}s",
                 "start_with_one": True,
                 "max_in_flight": 5,
-                "services": {"*": {"restart": "safe"}},  # their mounts hold only logs
+                "services": {
+                    "*_timer": {"kind": "worker"},
+                    "*_consumer": {"kind": "worker"},
+                    "*": {"restart": "safe"},  # their mounts hold only logs
+                },
                 "on_finished_job": "scale_to_zero",
             },
         )

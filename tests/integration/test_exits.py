@@ -19,7 +19,7 @@ SERVER = 'trap "exit 0" TERM; grep -q poison /run/secrets/key && exit 3; sleep 9
 def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):
     on_the_first_version(lab, WORKER)
     eventually(lambda: exits(lab) > 1)
-    lab.settings(rollout={"bake": "12s", "timeout": "1h"})
+    lab.settings(rollout={"bake": "12s", "timeout": "1h", "guess_workers": True})
     enable(lab, lab.mount)
     lab.rotate("key")
     process = lab.start()
@@ -39,7 +39,7 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
     mounts = [{"Type": "bind", "Source": str(database), "Target": "/database"}]
     on_the_first_version(lab, f'trap "exit 0" TERM; ({app}) | tee & wait $!', Mounts=mounts)
     rollout = {"bake": "3s", "timeout": "1h"}
-    lab.settings(rollout=rollout | {"guess_workers": False})
+    lab.settings(rollout=rollout)
     enable(lab, lab.mount)
     bridge = lab.start()
     wait(lab, "--instance", lab.name("bridge"))
@@ -58,7 +58,7 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
     assert not bridge.lines("unused") + bridge.lines("rolling_back")
 
     bridge.stop()
-    lab.settings(rollout=rollout | {"guess_workers": False, "services": yaml.safe_load(line)})
+    lab.settings(rollout=rollout | {"services": yaml.safe_load(line)})
     bridge = lab.start()
     bridge.wait_for("good", docker_secret=lab.name("key_v2"))
     assert "may be revoked" in wait(lab, "--until", "unused")
@@ -80,7 +80,8 @@ def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab
     on_the_first_version(lab, timer, delay=3600, action="pause")
     eventually(lambda: exits(lab))
     assert "failure_action" not in lab.cli("check")  # a rollback by Swarm would undo each update
-    lab.settings(rollout={"bake": "3s", "timeout": "1h"})
+    kind = {lab.name("api"): {"kind": "worker"}}
+    lab.settings(rollout={"bake": "3s", "timeout": "1h", "services": kind})
     enable(lab, lab.mount)
     lab.start()
     wait(lab, "--instance", lab.name("bridge"))

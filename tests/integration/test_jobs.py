@@ -16,6 +16,7 @@ from tests.support.swarm import IMAGE, SLEEPER
 pytestmark = pytest.mark.delivery
 
 IN_A_STACK = {"Labels": {STACK_LABEL: "shop"}}
+SHORT_FIRST_RUN = {"bake": "1s", "timeout": "20s"}
 
 
 def _create(lab, name, restart, replicas=1, script="true", **container):
@@ -109,6 +110,7 @@ def test_a_migration_that_failed_runs_once_on_the_version_that_repairs_it(lab):
 def test_a_server_that_exits_with_0_on_a_bad_version_is_rolled_back(lab):
     _mirror(lab)
     script = f"grep -q wrong /run/secrets/db && exit 0; {SLEEPER[-1]}"
+    lab.settings(rollout=SHORT_FIRST_RUN)
     _create(lab, "api", "on-failure", script=script)
     lab.swarm.wait_running(lab.name("api"), 1)
     lab.sync()
@@ -128,6 +130,7 @@ def test_exited_server_with_a_health_check_is_unhealthy(lab):
 def test_a_server_without_a_health_check_that_exits_after_its_bake_is_down(lab):
     _mirror(lab)
     script = "trap 'exit 0' TERM USR1; while :; do sleep 1 & wait; done"
+    lab.settings(rollout=SHORT_FIRST_RUN)
     _create(lab, "api", "on-failure", script=script)
     lab.swarm.wait_running(lab.name("api"), 1)
     lab.rotate("db")

@@ -1,4 +1,4 @@
-"""``guess_workers: false``, for a service without a ``kind``, health check or port."""
+"""A service without a ``kind``, health check or port."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.acceptance
 
 SERVER = 'trap "exit 0" TERM; grep -q typo /run/secrets/key && sleep 1 && exit 0; sleep 9999 & wait'
 WORKER = 'trap "exit 0" TERM; sleep 4 & wait'
-ROLLOUT = {"bake": "5s", "timeout": "10m", "guess_workers": False}
+ROLLOUT = {"bake": "5s", "timeout": "10m"}
 
 
 def started(lab, script, delay=3):

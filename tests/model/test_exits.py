@@ -21,6 +21,7 @@ class Exits(Model):
 
     @step(name=list(NAMES), kind=["good", "good", POISON, LATE], seconds=[4, 30])
     def a_worker_is_rotated(self, name, kind, seconds):
+        self.configure_rollout(guesses_workers=True)
         self.swarm.workers[name] = RUN
         self.time_passes_unseen(2 * RUN)
         self.rotate(NAMES[name][0], kind)
@@ -42,8 +43,9 @@ def test_many_random_examples(batch):
 
 
 def with_a_worker(*args, **kwargs):
-    """Return such a model in which ``a`` has begun to exit by design."""
+    """Return such a model in which ``a`` has begun to exit by design, and is guessed to do so."""
     model = at_rest(*args, **kwargs)
+    model.configure_rollout(guesses_workers=True)
     model.swarm.workers["a"] = RUN
     model.edited("a", "env")
     model.time_passes_unseen(7 * RUN)  # until the tasks that stayed up are forgotten

@@ -9,7 +9,7 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
+from bridge.model.swarm.service import CRONJOB_LABEL, RECENT_FAILURE_SECONDS, STACK_LABEL
 from tests.model.harness.runs import EITHER, step, tuples
 from tests.model.judges.promises import Promises, Update, held_by, ids
 from tests.model.models.deploy_models import KvStack, LeasedDeploys
@@ -104,16 +104,20 @@ class Exiting(Promises):
 
         Args:
             scales: Whether ``on_finished_job`` is ``scale_to_zero``.
-            declared: Whether ``a`` has its ``kind`` configured.
+            declared: Whether ``a`` has its ``kind`` configured. If a worker has none,
+                ``guess_workers`` is true, or it would confirm no version.
         """
         self.form, self.count = FORMS[form], count
         rules = (ServiceRule("a", self.form.kind),) if declared else ()
         rollout = replace(self.desired.rollout, scales_finished_jobs=scales, services=rules)
-        self.desired = replace(self.desired, rollout=rollout)
+        is_guessed = self.form.kind == ServiceKind.WORKER and not declared
+        self.desired = replace(self.desired, rollout=replace(rollout, guesses_workers=is_guessed))
         self._deploy_a(action, order)
         if self.form.starter != "deploy":
             self.a_is_due()
         self.seconds_pass(max(self.form.run, *self.form.first_runs, 0) + 3)
+        if is_guessed and self.form.delay < RECENT_FAILURE_SECONDS:
+            self.seconds_pass(self.form.delay + self.form.run + 3)  # one exit may be a server's
 
     def _deploy_a(self, action: str, order: str) -> None:
         """Replace the server ``a``. The new one has Swarm's default ``Monitor``."""

@@ -19,7 +19,7 @@ ONCE = {"runs_once": True, "stack": "shop"}
     [
         ("db", ONCE, Level.WARNING, "`on_finished_job: scale_to_zero`"),
         ("db", {"completed": True}, Level.WARNING, "`kind: job`"),
-        ("db", ONCE | {"was_ever_forced": True}, Level.WARNING, "--force --replicas 1 migrate`"),
+        ("db", ONCE | {"was_ever_forced": True}, Level.WARNING, "only while a bridge runs"),
         (
             "db",
             ONCE | {"scales_to_zero": True, "started_by_cronjob": True},

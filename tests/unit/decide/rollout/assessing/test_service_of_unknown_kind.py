@@ -77,6 +77,7 @@ def test_so_is_one_that_swarm_does_not_restart():
     policy = {"Condition": "on-failure"}
     day.swarm.edit(day.api, lambda spec: spec["TaskTemplate"]["RestartPolicy"].update(policy))
     day.seconds_pass(10)
+    day.ten_minutes_pass()  # until then it may be a job in its first run
     day.vault.write("db", "typo")
     day.until(lambda: day.up == ["typo"], 80)
     day.seconds_pass(6)
