@@ -29,6 +29,7 @@ def whole_table(lab):
     }
     site = Site(lab, services)
     site.rollout["services"][site.name("timer")] = {"kind": "worker"}
+    site.rollout["services"][site.name("api")] = {"kind": "server"}
     site.write("one")
     lab.sync()
     assert site.deployer.deploy(), site.deployer.failures
@@ -87,9 +88,10 @@ def test_every_job_runs_when_it_is_next_due(lab):
     site.runs_with("two", "timer")
     assert not bridge.lines("unused")[1:]
 
-    # The server stops with exit code 0, as when its health check fails.
+    # A server without a `kind` stops with exit code 0, as when its health check fails.
     site.write("three")
     wait(lab, *UNUSED)
+    site.configure(bridge, "api")
     (site.runs / "stop").touch()
     eventually(lambda: "`kind: server`" in site.to_do())
     (site.runs / "stop").unlink()
@@ -116,6 +118,7 @@ def test_force_runs_a_job_that_the_bridge_has_scaled_to_0_but_none_that_an_opera
     site.force("backup")
 
     eventually(lambda: site.values("backup") == ["one", "one", "two", "two"])
+    bridge.wait_for("job_started", service=site.name("backup"))
     bridge.wait_for("good", docker_secret=lab.name("key_v2"))
     eventually(lambda: '"scaled"' not in str(lab.swarm.secret(lab.name("key_v2"))))
     site.docker("service", "scale", "--detach", f"{site.name('backup')}=0")

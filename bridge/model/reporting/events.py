@@ -29,6 +29,7 @@ class Event(StrEnum):
     ROLLING = "rolling"
     ROLLING_BACK = "rolling_back"
     UPDATER_WOKEN = "updater_woken"
+    JOB_STARTED = "job_started"
     MOVED_BY_OTHERS = "moved_by_others"
     STALE_DEPLOY = "stale_deploy"
     RELEASE_ROLLED_BACK = "release_rolled_back"
@@ -185,6 +186,11 @@ EVENTS: Mapping[Event, EventDefinition] = {
     Event.UPDATER_WOKEN: EventDefinition(
         "warning",
         "the bridge made an update continue that a lost node or a regular exit had stopped",
+        ("service", "reason", "message"),
+    ),
+    Event.JOB_STARTED: EventDefinition(
+        "info",
+        "a job that the bridge had scaled to 0 got its count back after a `--force`",
         ("service", "reason", "message"),
     ),
     Event.MOVED_BY_OTHERS: EventDefinition(

@@ -123,6 +123,8 @@ def event_of(action: Action) -> Event:
             return Event.MINTED
         case TendGeneration():
             return _LEASE_STEP_EVENTS[action.step]
+        case RollService(swaps=()):
+            return Event.JOB_STARTED
         case RollService():
             is_rollback = action.reason == Reason.GOING_BACK
             return Event.ROLLING_BACK if is_rollback else Event.ROLLING
