@@ -139,8 +139,6 @@ _REST = """\
 rollout:
   on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
                             # so that it runs again only at the next deploy (default: hold)
-  guess_workers: false      # tasks that exit with 0 confirm a version only if their service
-                            # has `kind: worker` (default: true)
 #   max_in_flight: 5        # how many services are updated at the same time, after the first
 #   bake: 30s               # how long all tasks must stay up; one must outlast its health check
 #   timeout: 10m            # a rollout fails after this long without progress
