@@ -107,7 +107,7 @@ def test_tasks_that_crash_on_a_good_lease_get_a_new_one(lab: Lab, leased_databas
             "-c",
             'until grep -qF "$(cat /lost)" /run/secrets/db; do sleep 1; done; false',
         ],
-        Mounts=[{"Type": "bind", "Source": str(lost), "Target": "/lost"}],
+        Mounts=[{"Type": "bind", "Source": str(lost), "Target": "/lost", "ReadOnly": True}],
     )
     leased.settle_on(1)
     lost.write_text(leased.credential()[0])

@@ -26,7 +26,7 @@ def test_version_that_arrives_in_a_lockout_becomes_good(lab, leased_database, fa
         replicas=1,
         secrets=[(lab.name("db_v1"), "db"), (lab.name("key_v1"), "key")],
         command=["sh", "-c", 'grep -qF "$(cat /lost)" /run/secrets/db || exec sleep 9999; false'],
-        Mounts=[{"Type": "bind", "Source": str(lost), "Target": "/lost"}],
+        Mounts=[{"Type": "bind", "Source": str(lost), "Target": "/lost", "ReadOnly": True}],
         update={"FailureAction": failure_action, "Monitor": 2_000_000_000},
     )
     bridge.wait_for("good", secret=lab.name("key"), version=1)

@@ -212,7 +212,9 @@ def test_the_good_password_stays_while_a_service_crashes_on_the_newer_one(
         "worker",
         replicas=1,
         command=["sh", "-c", f"until {is_refused}; do sleep 0.2; done; exit 1"],
-        Mounts=[{"Type": "bind", "Source": str(refused.parent), "Target": "/control"}],
+        Mounts=[
+            {"Type": "bind", "Source": str(refused.parent), "Target": "/control", "ReadOnly": True}
+        ],
     )
     bridge = lab.start()
     leased.settle_on(1)
@@ -248,7 +250,9 @@ def test_a_pair_that_an_outage_has_split_ends_its_rotation(lab: Lab, make: Make)
         replicas=1,
         command=["sh", "-c", "test ! -e /control/outage && exec sleep 3600"],
         update={"Order": "stop-first"},
-        Mounts=[{"Type": "bind", "Source": str(outage.parent), "Target": "/control"}],
+        Mounts=[
+            {"Type": "bind", "Source": str(outage.parent), "Target": "/control", "ReadOnly": True}
+        ],
     )
     bridge = lab.start()
     leased.settle_on(1)
