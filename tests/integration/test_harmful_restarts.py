@@ -162,6 +162,7 @@ def test_a_leaked_credential_waits_and_a_revoked_one_does_not(lab, leased_databa
     data = [{"Type": "volume", "Source": lab.name("data"), "Target": "/data"}]
     lab.swarm.create_service(lab.name("api"), replicas=0, Mounts=data)
     leased = leased_database()
+    lab.safe_restarts.clear()
     lab.behind_guard()
     lab.cli("sync", code=None)
     docker(lab.swarm, "service", "scale", "--detach", f"{lab.name('api')}=1")

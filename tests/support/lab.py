@@ -74,7 +74,7 @@ class Lab:
         self._processes: list[BridgeProcess] = []
         self._proxies: list[Proxy] = []
         self._starting: set[str] = set()
-        self._safe_restarts: Json = {}
+        self.safe_restarts: Json = {}
         self._guard: GuardProcess | None = None
         self._may_refuse = False
         vault.mount_kv(self.mount)
@@ -218,9 +218,9 @@ class Lab:
             **self._settings,
             "secrets": self._secrets,
         }
-        if self._safe_restarts:
-            rules = self._safe_restarts | document["rollout"].get("services", {})
-            for name in self._safe_restarts:
+        if self.safe_restarts:
+            rules = self.safe_restarts | document["rollout"].get("services", {})
+            for name in self.safe_restarts:
                 rules[name] = rules[name] | {"restart": "safe"}
             document["rollout"] = document["rollout"] | {"services": rules}
         # Write atomically, since a bridge may reload the file meanwhile.
@@ -399,7 +399,7 @@ class Lab:
         """
         self.swarm.create_service(self.name(name), **fields)
         if fields.get("Mounts"):
-            self._safe_restarts[self.name(name)] = {}
+            self.safe_restarts[self.name(name)] = {}
         if runs:
             self._starting.add(self.name(name))
 

@@ -84,6 +84,8 @@ class LeasedDatabase:
             rollout={"bake": "1s", "max_in_flight": 3, "timeout": "60s", **(rollout or {})},
             **settings,
         )
+        # `load` mounts a folder for its logs, often after the bridge has read its configuration.
+        lab.safe_restarts |= {lab.name(service): {} for service in services}
         files = {service: {"target": "db"} for service in services}
         if pipeline:
             lab.secret("db", files, kv={"path": PATH, "lease": self._lease_fields()}, format="json")
