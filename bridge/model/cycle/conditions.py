@@ -11,7 +11,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, State
-from bridge.model.versions.source import InvalidatedBy
+from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
 
 
@@ -29,6 +29,7 @@ class Hold:
         version_id: Id of the version whose credential is not revoked, for ``RevocationFailed``.
         steps: The next steps, where the usual ones for the reason do not fit.
         next_read: When the bridge asks Vault again, if the hold is for an outage of Vault.
+        refused: The paths that do not get their Docker name, so that ``wait`` must fail for them.
     """
 
     secret: str
@@ -41,6 +42,7 @@ class Hold:
     version_id: str = ""
     steps: Steps = ()
     next_read: float | None = None
+    refused: tuple[Source, ...] = ()
 
     def as_finding(self, rank: Rank, state: State | None = None) -> StatusFinding:
         """Return the hold as a finding for the status.

@@ -10,7 +10,7 @@ again.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from typing import Annotated, Any, Literal, TypeVar
 
@@ -225,11 +225,13 @@ class Index:
         paths: The names of the secrets, by ``MOUNT/PATH``.
         unresolved: The reason for each name that has no status document. Such a name belongs to a
             failing tree, or to a secret that a service asks for but that is not mirrored.
+        refused: The reason and message for each ``MOUNT/PATH`` that does not get its Docker name.
     """
 
     paths: dict[str, tuple[str, ...]]
     trees: tuple[TreeEntry, ...]
     unresolved: dict[str, str]
+    refused: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -280,8 +280,13 @@ def _assemble_documents(
         TreeEntry(_vault_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
         for tree in desired.trees
     )
+    refused = {
+        _vault_path(source): f"{hold.reason}: {hold.message}"
+        for hold in plan.holds
+        for source in hold.refused
+    }
     return StatusDocuments(
-        {INDEX: Index(dict(paths), trees, unresolved), **of_requests, **documents},
+        {INDEX: Index(dict(paths), trees, unresolved, refused), **of_requests, **documents},
         {source: _summary_for_kv_metadata(by_name) for source, by_name in summaries.items()},
         pages.paginate_measured(rows) if all(documents.values()) else {},
     )

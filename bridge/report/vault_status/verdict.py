@@ -211,10 +211,12 @@ def wait_verdicts(goal: WaitGoal, instance: InstanceDocuments) -> dict[str, Wait
         ):
             return {"": absence}
         return {"": WaitVerdict(WaitResult.SKIPPED, "it is away, and did not mirror this path")}
-    verdicts = {
-        **dict(_verdicts_on_unmirrored_secrets(goal.path, index)),
-        **_verdicts_by_secret(goal, instance, heartbeat),
-    }
+    verdicts = _verdicts_by_secret(goal, instance, heartbeat)
+    is_followed = any(not s or s.reason not in NOT_CONFIGURED for s in instance.secrets.values())
+    # A tree takes a path up again, so the status of its former secret may predate the write.
+    verdicts |= _verdicts_on_unmirrored_secrets(goal.path, index, is_followed=is_followed)
+    if goal.path in index.refused:
+        verdicts = {"": _refused_path_verdict(goal.path, index)}
     if not instance.answered and (verdicts or any(_trees_covering_path(goal.path, index))):
         to_do = f"{ASK_OPERATORS} see whether it runs, and logs `trigger_unreadable`"
         message = "the bridge has not answered yet"
@@ -290,13 +292,30 @@ def _trees_covering_path(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
             yield tree, tree.name_of(relative)
 
 
-def _verdicts_on_unmirrored_secrets(path: str, index: Index) -> Iterator[tuple[str, WaitVerdict]]:
+def may_mirror_path(path: str, index: Index) -> bool:
+    """Return whether an instance has a secret of a Vault path, or a tree that covers it."""
+    return path in index.paths or any(_trees_covering_path(path, index))
+
+
+def _refused_path_verdict(path: str, index: Index) -> WaitVerdict:
+    to_do = ""
+    if any(_trees_covering_path(path, index)):
+        to_do = (
+            "if the path is new, write the value to one with another name, and delete this one;"
+            " else tell the swarm's operators"
+        )
+    return WaitVerdict(WaitResult.HELD, index.refused[path], to_do)
+
+
+def _verdicts_on_unmirrored_secrets(
+    path: str, index: Index, *, is_followed: bool
+) -> Iterator[tuple[str, WaitVerdict]]:
     """Yield the secrets that a tree should create from a Vault path, but has not created yet.
 
     Each item is the secret's name, and the result that ``wait`` reports for it.
     """
     for tree, name in _trees_covering_path(path, index):
-        if name in index.unresolved or (tree.mirror_all and path not in index.paths):
+        if name in index.unresolved or (tree.mirror_all and not is_followed):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
             if reason in (None, Reason.LABEL_MISTAKEN, Reason.PATH_MISSING, Reason.LOOKING_AGAIN):
                 yield (
