@@ -76,6 +76,12 @@ class Context:
         return by_name
 
     @cached_property
+    def alias_names(self) -> frozenset[str]:
+        """The names of all configured aliases, in lower case."""
+        secrets = self.desired.secrets
+        return frozenset(name.lower() for secret in secrets for _, name in secret.aliases)
+
+    @cached_property
     def hand_made_name_owners(self) -> Mapping[str, str]:
         """The configured secret that each name of a hand-made Docker secret belongs to."""
         return secret_names_by_hand_made_name(self.desired.secrets)

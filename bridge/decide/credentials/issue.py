@@ -32,7 +32,8 @@ from bridge.decide.credentials.stage import (
 )
 from bridge.decide.credentials.unconfirmed_users import label_of_inherited_users
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
-from bridge.decide.versions.target import SecretTarget, secret_occupying_name
+from bridge.decide.versions.docker_names import taken_name_of_version
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
@@ -175,8 +176,12 @@ def _next_free_version_number_and_name(target: SecretTarget, context: Context) -
     """Return the next version number whose Docker secret name is free, and that name."""
     secret = target.secret
     number = max((version.identity.version for version in target.all_versions), default=0) + 1
-    while secret_occupying_name(
-        secret, f"{secret.first_file_base_name}_v{number}", context.instance, context.swarm
+    while taken_name_of_version(
+        secret,
+        f"{secret.first_file_base_name}_v{number}",
+        context.instance,
+        context.swarm,
+        context.alias_names,
     ):
         number += 1
     return number, f"{secret.first_file_base_name}_v{number}"

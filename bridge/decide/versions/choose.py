@@ -57,7 +57,14 @@ class VersionDecision:
 def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
     """Return each secret's ``SecretTarget``, and whether many secrets are missing in Vault."""
     targets = [
-        find_target(secret, context.instance, context.world, context.memory, context.now)
+        find_target(
+            secret,
+            context.instance,
+            context.world,
+            context.memory,
+            context.now,
+            context.alias_names,
+        )
         for secret in context.desired.secrets
     ]
     frozen = hold_if_many_secrets_missing(targets) is not None

@@ -16,10 +16,11 @@ of its nodes differ.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.versions.damaged import is_damage_approved, reference_versions_for_damage_check
+from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.late_writes import (
     quarantine_labels_for_rollback,
     rollback_requested_after_write,
@@ -42,11 +43,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
-from bridge.model.stored.docker_secret import (
-    DockerSecret,
-    docker_names_of_extra_files,
-    is_extra_file_of_version,
-)
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.history import ids_quarantined_by_adoption
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.refusals import ContentVerdict
@@ -58,7 +55,7 @@ from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import VaultView, advice_for_vault_error, unusable_version_number
 from bridge.model.versions.documents import Deletion, Unreadable
-from bridge.model.versions.labels import INSTANCE, REMADE, SHAPE, identity_labels
+from bridge.model.versions.labels import REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 
@@ -95,6 +92,7 @@ class SecretTarget:
             service is updated then.
         not_remade: The reason why the current version cannot be mirrored again, although an
             operator has requested that with ``resync``.
+        alias_names: The names that aliases have reserved, in lower case. No version gets one.
     """
 
     secret: DesiredSecret
@@ -115,6 +113,7 @@ class SecretTarget:
     is_rotation_unfinished: bool = False
     unread: bool = False
     not_remade: Hold | None = None
+    alias_names: Container[str] = field(default=(), compare=False, repr=False)
 
     @property
     def all_versions(self) -> tuple[SecretVersion, ...]:
@@ -273,7 +272,12 @@ class SecretTarget:
 
 
 def find_target(
-    secret: DesiredSecret, instance: str, world: World, memory: Memory, now: float
+    secret: DesiredSecret,
+    instance: str,
+    world: World,
+    memory: Memory,
+    now: float,
+    alias_names: Container[str] = (),
 ) -> SecretTarget:
     """Return the version that a secret should have, and the action that creates it if needed."""
     versions: list[SecretVersion] = []
@@ -302,6 +306,7 @@ def find_target(
         destroyed=destroyed,
         deletions=deletions,
         hold=hold,
+        alias_names=alias_names,
     )
     if current is None:
         return target  # the newest mirrored version stays the target (I9)
@@ -595,27 +600,20 @@ def _create_action_or_hold(
 
     holder: DockerSecret | None = None
     for docker_name in candidate_docker_names(secret.first_file_base_name, current, remade):
-        holder = secret_occupying_name(secret, docker_name, instance, swarm)
-        if holder is None:
+        taken = taken_name_of_version(secret, docker_name, instance, swarm, target.alias_names)
+        if taken is None:
             action = _create_secret_action(target, current, docker_name, instance)
             earlier = reference_versions_for_damage_check(
                 secret.name, current, target.all_versions, swarm
             )
             return replace(action, predecessors=earlier)
-        if (secret.content.files or secret.content.lease) and not swarm.is_managed(holder.id):
-            continue  # a secret with files or a lease cannot adopt it, so try the next name
-        if not _is_version_or_file_of_instance(holder, instance, swarm):
-            break
-        # This bridge has the name for another path, an earlier life of the path, or another secret
-        # that adopted it. The next name has a suffix (I12).
+        holder = taken.stranger
+        if holder is None:
+            continue  # this bridge needs the name for something else; the next has a suffix (I12)
+        can_adopt = not (secret.content.files or secret.content.lease)
+        if can_adopt or swarm.is_managed(holder.id):
+            break  # it may be this very version, or another bridge mirrors this secret too
     return _name_taken_hold(secret, current, holder, instance, swarm)
-
-
-def _is_version_or_file_of_instance(holder: DockerSecret, instance: str, swarm: SwarmView) -> bool:
-    """Return whether a Docker secret is a version, or a version's file, of this instance."""
-    if holder.labels.get(INSTANCE) != instance:
-        return False
-    return holder.id in swarm.version_by_id or is_extra_file_of_version(holder.labels)
 
 
 def _create_secret_action(
@@ -697,22 +695,6 @@ def _name_taken_hold(
             steps = (*adoption_steps(holder), *steps)
         steps += (renaming_step(holder),)
     return Hold(secret=secret.name, reason=Reason.NOT_OWNED, message=message, steps=steps)
-
-
-def secret_occupying_name(
-    secret: DesiredSecret, docker_name: str, instance: str, swarm: SwarmView
-) -> DockerSecret | None:
-    """Return an existing Docker secret whose name a new version would need; None if there is none.
-
-    The version needs ``docker_name``, and one more name for each further file.
-    """
-    parts = docker_names_of_extra_files(
-        secret.name, list(secret.content.by_file), docker_name
-    ).values()
-    for name in (docker_name, *parts):
-        if holder := swarm.secret_occupying(name, instance):
-            return holder
-    return None
 
 
 def content_refusal_for(
