@@ -9,7 +9,6 @@ service's spec names `db`, so the switch waits until the rollout has moved all s
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.decision import (
@@ -24,26 +23,23 @@ from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.versions.aliases import AliasState, services_using_aliases, why_value_unavailable
 from bridge.decide.versions.approvals import is_approved_outside_windows
+from bridge.decide.versions.docker_names import report_taken_alias_names
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.step import (
     Shell,
     Step,
-    Steps,
 )
-from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
-from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.releases import failed_release
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS, Service, ServiceMode
-from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
@@ -57,8 +53,12 @@ def plan_alias_switches(
     actions = (action for chain in services.decision.chains for action in chain)
     # Waking an updater replaces the previous spec too, so the switch need not write that label.
     updated = {a.service_id for a in actions if isinstance(a, RollService | WakeUpdater)}
-    decisions = [Decision(notices=tuple(_unmanaged_alias_warnings(targets, context)))]
+    decisions = [Decision(notices=tuple(_former_alias_warnings(targets, context)))]
     for target in targets:
+        if target.secret.aliases:
+            decisions.append(
+                report_taken_alias_names(target.secret, context.desired, context.swarm)
+            )
         aliases = services.aliases.get(target.secret.name)
         if aliases is None or target.unread:
             continue
@@ -466,51 +466,23 @@ def _label_adopted_version_as_alias(target: SecretTarget, context: Context) -> I
     """Yield the write that labels an adopted version as an alias, if it has that alias's name."""
     names = {name for _, name in target.secret.aliases}
     for version in target.all_versions:
-        if version.docker_name in names and version.id not in context.swarm.alias_by_id:
+        is_alias = version.adopted and version.docker_name in names
+        if is_alias and version.id not in context.swarm.alias_by_id:
             put = alias_labels(context.instance, version.secret, "", version.id)
             why = "it is the alias from now on"
             yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
 
 
-def _unmanaged_alias_warnings(targets: Sequence[SecretTarget], context: Context) -> Iterator[Hold]:
-    """Yield a warning for each Docker secret that looks like an alias, but is never switched.
-
-    There are two kinds: a former alias that is no longer configured, and a foreign Docker secret
-    that occupies the name of a configured alias.
-    """
-    swarm = context.swarm
-    for target in targets:
-        secret = target.secret
-        own = swarm.aliases_of(context.instance, secret.name)
-        for alias in own:
+def _former_alias_warnings(targets: Sequence[SecretTarget], context: Context) -> Iterator[Hold]:
+    """Yield a warning for each alias that is no longer configured, and so is never switched."""
+    for secret in (target.secret for target in targets):
+        for alias in context.swarm.aliases_of(context.instance, secret.name):
             if (alias.file, alias.name) not in secret.aliases:
                 yield _unconfigured_alias_warning(alias)
-        for _, name in secret.aliases:
-            holder = swarm.secret_by_lower_name.get(name.lower())
-            ours = {alias.id for alias in own} | {version.id for version in target.all_versions}
-            ours |= swarm.ids_being_adopted(secret.name)
-            if holder and holder.id not in ours:
-                yield _name_taken_warning(secret.name, holder, context)
 
 
 def _unconfigured_alias_warning(alias: Alias) -> Hold:
     message = f"{alias.name} is no longer configured as an alias, and keeps its version in use"
     remove = Shell(("docker", "secret", "rm", alias.name))
-    return _unmanaged_alias_warning(
-        alias.secret, message, (Step("remove it", remove, when="no stack names it"),)
-    )
-
-
-def _name_taken_warning(secret: str, holder: DockerSecret, context: Context) -> Hold:
-    message = (
-        f"the Docker secret {holder.name} is not the bridge's alias, and deploys bring its value"
-    )
-    steps = USUAL_STEPS[Reason.ALIAS_UNMANAGED]
-    if context.swarm.may_be_adopted(holder.id, context.instance):
-        unrelated = (replace(step, when=f"{holder.name} is unrelated") for step in steps)
-        steps = (*adoption_steps(holder), *unrelated)
-    return _unmanaged_alias_warning(secret, message, steps)
-
-
-def _unmanaged_alias_warning(secret: str, message: str, steps: Steps) -> Hold:
-    return Hold(secret=secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
+    steps = (Step("remove it", remove, when="no stack names it"),)
+    return Hold(secret=alias.secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
