@@ -46,6 +46,7 @@ SIMULATIONS = frozenset(
         "decide/aliases/test_aliases.py",
         "decide/credentials/test_orphaned_users.py",
         "decide/credentials/test_unrevoked.py",
+        "decide/inputs/test_names_in_any_order.py",
         "decide/inputs/test_written_together.py",
         "decide/reuse/test_planner.py",
         "decide/rollout/assessing/test_first_tasks.py",

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from bridge.check.causes import cause_key_for_refused_content
@@ -60,10 +61,17 @@ def check_values(
     damage = DamageCheck(vault, swarm, desired.instance, now)
     for identity, secrets in _current_versions(view, desired, now):
         yield from _check_value(vault, identity, secrets, damage)
-    tree_secrets = _tree_secrets(view, swarm, desired, now) if desired.trees else {}
-    documents = read_vault_view(vault, ReadUnits(tuple(tree_secrets)), now).paths
-    for source, secrets in tree_secrets.items():
-        document = documents[source]
+    if not desired.trees:
+        return
+    try:
+        world = World(view, read_swarm_view(swarm, desired.instance, now))
+    except SwarmError:
+        return  # the check of the swarm reports that
+    documents = read_vault_view(vault, ReadUnits(tuple(_tree_secrets(world, desired))), now).paths
+    # Only the metadata shows which of the listed paths are deleted.
+    world = replace(world, vault=replace(view, paths={**view.paths, **documents}))
+    for source, secrets in _tree_secrets(world, desired).items():
+        document = world.vault.result_for(source)
         if isinstance(document, Unreadable):
             yield _finding_for_held_secrets(secrets, document.reason, document.message)
             continue
@@ -74,17 +82,11 @@ def check_values(
             yield _finding_for_held_secrets(secrets, *current)
 
 
-def _tree_secrets(
-    view: VaultView, swarm: Swarm, desired: Desired, now: float
-) -> Mapping[Source, SecretsByConfigKey]:
+def _tree_secrets(world: World, desired: Desired) -> Mapping[Source, SecretsByConfigKey]:
     """Return the secrets that the trees currently resolve to, by source."""
-    try:
-        swarm_view = read_swarm_view(swarm, desired.instance, now)
-    except SwarmError:
-        return {}  # the check of the swarm reports that
     by_source: defaultdict[Source, dict[str, DesiredSecret]] = defaultdict(dict)
     configured = {secret.name for secret in desired.secrets}
-    for secret in resolve_trees_and_labels(desired, World(view, swarm_view)).desired.secrets:
+    for secret in resolve_trees_and_labels(desired, world).desired.secrets:
         if secret.name not in configured:
             by_source[secret.source][_config_key_of_tree(secret, desired)] = secret
     return by_source

@@ -11,11 +11,14 @@ from urllib.parse import urlsplit
 from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_field_names, check_values
 from bridge.check.folder_lists import check_folder_polling, check_polling
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import DEFAULT_NAME_IN_VAULT, Settings, VaultSettings
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, Unreadable
@@ -83,15 +86,27 @@ def check_vault(
     yield from _check_bridge_login_expiry(vault, settings.vault, now)
     for source, document in view.paths.items():
         yield from _check_source(vault, source, document, desired, now)
+    with_contested = _with_contested_paths(vault, view, desired, now)
     if readers:
-        yield from check_values(vault, view, readers, desired, now)
+        yield from check_values(vault, with_contested, readers, desired, now)
     else:
         yield from check_field_names(vault, view, desired, now)
     yield from check_folder_polling(units, view)
     yield from check_polling(vault, units, view, desired, settings)
     if needed_lease_rules(desired, settings.vault):
         yield from check_leases(vault, desired, settings.vault)
-    return view
+    return with_contested
+
+
+def _with_contested_paths(vault: Vault, view: VaultView, desired: Desired, now: float) -> VaultView:
+    """Add the metadata of the trees' paths that may not get their name: deleted ones need none."""
+    empty = SwarmView(as_of=now, secrets=(), services=(), tasks=())
+    contested = resolve_trees_and_labels(desired, World(view, empty)).watched
+    if not contested:
+        return view
+    return replace(
+        view, paths={**read_vault_view(vault, ReadUnits(contested), now).paths, **view.paths}
+    )
 
 
 def _why_vault_cannot_serve(vault: Vault) -> str:

@@ -27,7 +27,7 @@ from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
 from bridge.model.text.times import UNITS
-from bridge.model.versions.names import MAX_INSTANCE, MAX_NAME, is_valid_name
+from bridge.model.versions.names import MAX_INSTANCE, NAME_RULE, is_valid_name
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
 
@@ -82,10 +82,7 @@ def _parse_uid_or_gid(value: object) -> str:
 
 def _validate_secret_or_file_name(value: str) -> str:
     if not is_valid_name(value):
-        raise ValueError(
-            f"a name has at most {MAX_NAME} letters, digits, `_`, `-` and `.`, and begins and ends"
-            " with a letter or digit: Docker allows 64, and the version's number needs the rest"
-        )
+        raise ValueError(f"{NAME_RULE}: Docker allows 64, and the version's number needs the rest")
     return value
 
 

@@ -259,7 +259,7 @@ class Observer:
         roles_changed = roles != self._former_roles
         self._former_roles = roles
         if self._configured.trees or roles_changed:
-            lacks_answers = self._watcher.set_sources(resolved.desired.sources + roles)
+            lacks_answers = self._watcher.set_sources(resolved.sources + roles)
             if roles_changed:
                 # Read the roles now: an expiry alarm is sent only once, and its date needs them.
                 self._watcher.read_again(roles, CONFIRM_TIMEOUT)

@@ -189,9 +189,9 @@ def _snapshot_for_configuration(
 ) -> Snapshot | None:
     """Return the part of a snapshot that the configuration needs, including paths of trees."""
     desired, settings = configuration.desired, configuration.settings.vault
-    desired = resolve_trees_and_labels(desired, World(snapshot.view, swarm)).desired
-    roles = former_roles_to_read(desired, swarm, settings.namespace)
-    sources = desired.sources + roles
+    resolved = resolve_trees_and_labels(desired, World(snapshot.view, swarm))
+    roles = former_roles_to_read(resolved.desired, swarm, settings.namespace)
+    sources = resolved.sources + roles
     completed = _with_missing_sources_from_vault(snapshot, sources, settings, read_vault)
     if completed is None:
         return None

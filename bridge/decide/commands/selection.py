@@ -38,14 +38,14 @@ class SecretSelection:
     def names_without_status(self, plan: Plan) -> list[str]:
         """Return the selected names that a plan reports nothing about.
 
-        A name counts as reported if the plan has a status for that secret, or for a tree that could
-        provide it. An empty tree is known to provide no secret.
+        A name counts as reported if the plan has a status for that secret, or one that says why
+        there is no such secret. An empty tree is known to provide no secret.
         """
         reported = {c.name for c in plan.conditions if not is_about_empty_tree(c.name, c.reason)}
         return [
             name
             for name in self.names
-            if reported.isdisjoint((name, *self._trees_that_may_provide(name)))
+            if reported.isdisjoint((name, *self._subjects_that_may_explain_absence(name, plan)))
         ]
 
     def unknown_names(self, plan: Plan, world: World) -> list[str]:
@@ -66,7 +66,7 @@ class SecretSelection:
         # A tree's hold concerns only the names that have no secret because of it.
         subjects = {"", *self.names}
         for name in set(self.names).difference(condition.name for condition in plan.conditions):
-            subjects.update(self._trees_that_may_provide(name))
+            subjects.update(self._subjects_that_may_explain_absence(name, plan))
 
         conditions = tuple(c for c in plan.conditions if c.name in subjects)
         chains = (
@@ -101,8 +101,10 @@ class SecretSelection:
             plan.chains or is_revoking or _has_pending_service_updates(plan, plan.conditions)
         )
 
-    def _trees_that_may_provide(self, name: str) -> Iterator[str]:
-        return (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
+    def _subjects_that_may_explain_absence(self, name: str, plan: Plan) -> Iterator[str]:
+        """Yield the trees that could provide a name, and its spelling in the hold for a clash."""
+        yield from (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
+        yield from (h.secret for h in plan.holds if h.refused and h.secret.lower() == name.lower())
 
 
 def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> bool:

@@ -31,6 +31,7 @@ from bridge.model.swarm.file_fields import read_request_label
 from bridge.model.swarm.service import Service
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.source import Source
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +44,17 @@ class ResolvedConfiguration:
     Attributes:
         desired: The configuration with those additions.
         holds: A hold for each label, tree or path that could not be turned into a secret.
+        watched: The trees' deleted and refused paths, see ``ExpandedTrees``.
     """
 
     desired: Desired
     holds: tuple[Hold, ...] = ()
+    watched: tuple[Source, ...] = ()
+
+    @property
+    def sources(self) -> tuple[Source, ...]:
+        """All sources to read from Vault, without duplicates."""
+        return tuple(dict.fromkeys((*self.desired.sources, *self.watched)))
 
 
 def ensure_resolved(
@@ -94,7 +102,8 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
             holds.append(result)
     for name, mappings in added.items():
         secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
-    return ResolvedConfiguration(replace(configured, secrets=tuple(secrets.values())), tuple(holds))
+    desired = replace(configured, secrets=tuple(secrets.values()))
+    return ResolvedConfiguration(desired, tuple(holds), expanded_trees.watched)
 
 
 def _requested_secret_names(

@@ -11,22 +11,26 @@ and only they are read. The rules are:
    mirrors all, a mirrored path counts as needed while its folder cannot be listed.
 3. Docker must allow the name, and no two paths may share one, regardless of case. The path that is
    mirrored under a name keeps it; if none is, no path gets it. Each is held separately (I8).
-4. An entry in the configuration wins over a tree, for the same path and for the same name. Of two
-   trees that give one path the same name, the first wins.
+4. An entry in the configuration wins over a tree: for the same path, and for the names of the
+   entry, its files and its aliases. Of two trees that give one path the same name, the first wins.
 5. If a tree exceeds ``max_secrets``, its mirrored paths still rotate, but no further path is
    mirrored. One hold reports that; unneeded paths get none, since there may be very many.
 6. An empty folder is only a warning, since a tree is set up before its first secret is written.
    A needed path that is missing still has its own hold, by rule 2.
+7. Vault still lists a path after `vault kv delete`. Unless a service needs it, such a path counts
+   as absent. Its metadata is still read, as is that of a refused path, to see that change.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from itertools import chain
 
-from bridge.model.advice.step import Step
+from bridge.model.advice.step import Command, Step
+from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import PATH_PLACEHOLDER, Desired, DesiredSecret, Tree
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
@@ -36,8 +40,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, PathList, Unreadable
-from bridge.model.versions.names import MAX_NAME, is_valid_name
-from bridge.model.versions.source import Source
+from bridge.model.versions.names import NAME_RULE, is_valid_name
+from bridge.model.versions.source import Identity, Source
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +61,7 @@ class _TreeListing:
         claims: The paths that would get each name. The key is the name in lower case, since Docker
             treats names that differ only in case as the same.
         invalid_or_contested: The names that Docker does not allow, or that several paths would get.
-        always_mirrored: The names that are mirrored whether anything needs them or not.
+        always_mirrored: The names, in lower case, of the paths in trees that mirror all.
         counts: The number of paths in each tree. A tree with more than ``max_secrets`` adds nothing
             to ``invalid_or_contested`` or ``always_mirrored``.
     """
@@ -76,24 +80,27 @@ class ExpandedTrees:
         secrets: A secret for each KV path that is needed now, sorted by name.
         holds: The problems of whole trees, keyed by the tree's name pattern, and those of single
             paths, keyed by secret name.
+        watched: The listed paths that are no secrets, but whose metadata says whether they count.
     """
 
     secrets: tuple[DesiredSecret, ...]
     holds: Mapping[str, Hold]
     _listed: _TreeListing
     _trees: tuple[Tree, ...]
-    _inferred: bool = False
+    _vault: VaultView
+    watched: tuple[Source, ...] = field(default=(), kw_only=True)
 
     def has_path_for_name(self, name: str) -> bool:
-        """Return whether any tree lists a path that would get this secret name."""
-        return any(claim.name == name for claim in self._listed.claims.get(name.lower(), ()))
+        """Return whether any tree has a path that would get this secret name."""
+        claims = self._listed.claims.get(name.lower(), ())
+        return any(c.name == name and not _is_deleted(c.source, self._vault) for c in claims)
 
     def why_missing(self, name: str) -> Hold | None:
         """Return the hold that explains why no tree gives a secret of this name; or None."""
         trees = [tree for tree in self._trees if tree.could_produce_name(name)]
         of_trees = (self.holds.get(tree.name) for tree in trees)
         why = self.holds.get(name) or next(filter(None, of_trees), None)
-        if why is None and trees and self._inferred:
+        if why is None and trees and self._vault.inferred:
             message = "no version of it is mirrored yet"
             why = Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
         return why
@@ -107,40 +114,57 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     """
     trees = configured.trees
     if not trees:
-        return ExpandedTrees((), {}, _index_paths_by_secret_name(()), ())
+        return ExpandedTrees((), {}, _index_paths_by_secret_name(()), (), world.vault)
     listed = _index_paths_by_secret_name(
         tuple((tree, _listed_paths_of(tree, world.vault)) for tree in trees)
     )
     resolver = _NameResolver(
         configured=configured,
         swarm=world.swarm,
+        vault=world.vault,
         listed=listed,
         entries={secret.name.lower() for secret in configured.secrets},
         sources={secret.source for secret in configured.secrets},
+        files={name.lower() for secret in configured.secrets for name in secret.names.values()},
+        aliases={name.lower() for secret in configured.secrets for _, name in secret.aliases},
     )
-    needed: defaultdict[str, set[str]] = defaultdict(set)
-    for name in (
-        *requested,
-        *resolver.names_in_use(),
-        *listed.always_mirrored,
-        *resolver.names_kept_without_service(world.vault),
-    ):
-        needed[name.lower()].add(name)
+    needed = _spellings_by_lower_name((*requested, *resolver.names_in_use()))
+    kept = _spellings_by_lower_name(resolver.names_kept_without_service())
+    of_entries = (resolver.entries | resolver.files | resolver.aliases) & listed.claims.keys()
     holds = (
         _tree_holds_published_by_leader(world.vault)
         if world.vault.inferred
         else _tree_holds(trees, listed, world.vault)
     )
     secrets: list[DesiredSecret] = []
+    watched: list[Source] = []
     for lower in sorted(
-        needed.keys() | listed.invalid_or_contested | (resolver.entries & listed.claims.keys())
+        {*needed, *kept, *listed.always_mirrored, *listed.invalid_or_contested, *of_entries}
     ):
-        secret, hold = resolver.assign_name(lower, needed.get(lower, set()))
+        secret, hold = resolver.assign_name(lower, needed.get(lower, set()), kept.get(lower, set()))
         if secret:
             secrets.append(secret)
         if hold:
             holds[hold.secret] = hold
-    return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault.inferred)
+            watched += hold.refused
+        watched += resolver.deleted_paths(lower)
+    return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault, watched=tuple(watched))
+
+
+def _spellings_by_lower_name(names: Iterable[str]) -> Mapping[str, set[str]]:
+    spellings: defaultdict[str, set[str]] = defaultdict(set)
+    for name in names:
+        spellings[name.lower()].add(name)
+    return spellings
+
+
+def _is_deleted(path: Source, vault: VaultView) -> bool:
+    """Return whether a listed path is known to have no value: it is deleted, destroyed or empty."""
+    document = vault.result_for(path)
+    if isinstance(document, Unreadable):
+        return False
+    _, current = path.current(document, vault.as_of)
+    return current is not None and not isinstance(current, Identity)
 
 
 def is_about_empty_tree(name: str, reason: Reason) -> bool:
@@ -160,6 +184,9 @@ def holds_and_warnings(unmet: Iterable[Hold]) -> tuple[tuple[Hold, ...], tuple[H
 
 
 _WRITE_FIRST_SECRET = Step("write the folder's first secret", by=Owner.WRITER)
+_FORGET_FORMER_PATH = Step(
+    "free the name", Command("forget"), when="no stack names it for the deleted path's value"
+)
 
 
 def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
@@ -178,13 +205,18 @@ class _NameResolver:
     Attributes:
         entries: The names of the entries below ``secrets`` in the configuration, in lower case.
         sources: The sources of those entries.
+        files: The Docker names of their files without ``_vN``, in lower case.
+        aliases: The names of their aliases, in lower case.
     """
 
     configured: Desired
     swarm: SwarmView
+    vault: VaultView
     listed: _TreeListing
     entries: set[str]
     sources: set[Source]
+    files: set[str]
+    aliases: set[str]
 
     def names_in_use(self) -> Iterator[str]:
         """Yield the names of the secrets in use that are not configured below ``secrets``."""
@@ -194,7 +226,7 @@ class _NameResolver:
             if version and ours and version.secret.lower() not in self.entries:
                 yield version.secret
 
-    def names_kept_without_service(self, vault: VaultView) -> Iterator[str]:
+    def names_kept_without_service(self) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
 
         These are normally the secrets with an alias. A tree with ``mirror: always`` also keeps all
@@ -203,11 +235,11 @@ class _NameResolver:
         A name is left out once its path is known to be gone, or after `forget`.
         """
         for tree in self.configured.trees:
-            unlisted = self._folders_with_unknown_paths(tree, vault)
+            unlisted = self._folders_with_unknown_paths(tree)
             for version in self._versions_kept_without_service(tree, is_fully_listed=not unlisted):
                 name, source = version.secret, version.identity.source
                 path = tree.place.path_of(source)
-                if path is None or self._is_secret_forgotten_or_path_gone(name, vault):
+                if path is None or self._is_secret_forgotten_or_path_gone(name):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
                 if path.startswith(unlisted) or any(claim.source == source for claim in claims):
@@ -232,29 +264,36 @@ class _NameResolver:
             if is_ours and version.secret.lower() not in self.entries:
                 yield version
 
-    def _is_secret_forgotten_or_path_gone(self, name: str, vault: VaultView) -> bool:
+    def _is_secret_forgotten_or_path_gone(self, name: str) -> bool:
         """Return whether an operator ran `forget` for a secret, or its KV path is gone.
 
         The path counts as gone if the leader has reported that.
         """
-        by_leader = vault.unusable.get(name)
+        by_leader = self.vault.unusable.get(name)
         if by_leader and by_leader.reason == Reason.UNMAPPED:
             return True
         return self.swarm.pending_request(RequestCommand.FORGET, name) is not None
 
-    def _folders_with_unknown_paths(self, tree: Tree, vault: VaultView) -> tuple[str, ...]:
+    def _folders_with_unknown_paths(self, tree: Tree) -> tuple[str, ...]:
         """Return the folders of a tree whose paths are not fully known; "" is the whole tree.
 
         Either Vault could not list them, or the tree has more paths than ``max_secrets``.
         """
-        listing = vault.result_for(tree.place)
+        listing = self.vault.result_for(tree.place)
         if isinstance(listing, PathList) and not _exceeds_max_secrets(tree, self.listed.counts):
             return listing.denied
         if isinstance(listing, Unreadable) and listing.reason == Reason.PATH_MISSING:
             return ()  # Vault has no empty folders, so the last path was deleted
         return ("",)
 
-    def assign_name(self, lower: str, needed: set[str]) -> tuple[DesiredSecret | None, Hold | None]:
+    def deleted_paths(self, lower: str) -> list[Source]:
+        """Return the listed paths that would get a name, but are known to have no value."""
+        paths = (claim.source for claim in self.listed.claims.get(lower, ()))
+        return [path for path in paths if _is_deleted(path, self.vault)]
+
+    def assign_name(
+        self, lower: str, needed: set[str], kept: set[str]
+    ) -> tuple[DesiredSecret | None, Hold | None]:
         """Decide which KV path gets a secret name, if any.
 
         Return the secret of that path, and a hold for the paths that would have the same name but
@@ -263,56 +302,80 @@ class _NameResolver:
         Args:
             lower: The name in lower case.
             needed: The spellings of the name that are requested or in use, such as `DB` and `db`.
+            kept: Its spellings from ``names_kept_without_service``.
         """
-        claims, mirrored = self._paths_competing_for_name(lower, needed)
-        if not claims:
+        listed = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
+        deleted = self.deleted_paths(lower)
+        present = [claim for claim in listed if claim.source not in deleted]
+        spellings = (*sorted(needed), *sorted(kept), *sorted(claim.name for claim in present))
+        # A mirrored path keeps its name although it is gone (I9): stack files may still name it.
+        mirrored = self._path_already_mirrored_as(dict.fromkeys(spellings))
+        # A deleted path that a service asks for becomes a secret, whose hold says so.
+        requested = (claim for claim in listed if claim.name in needed)
+        chosen = mirrored or next(chain(present, requested), None)
+        if chosen is None:
             return None, None
-        chosen = mirrored or claims[0]
-        why = self._why_name_is_unavailable(
-            lower, chosen, alone=len(claims) == 1 or mirrored is not None
+
+        is_needed = chosen.name in needed
+        is_allowed, hold = self._judge_rivals(
+            chosen, present, is_mirrored=mirrored is not None, is_needed=is_needed
         )
-        if why:
-            return None, _name_clash_hold(claims, f"{chosen.name}{why}")
-        others = [claim for claim in claims if claim != chosen]
-        taken = f"{chosen.name}, which has versions of {chosen.source}"
-        hold = _name_clash_hold(others, taken) if others else None
-        full = _exceeds_max_secrets(chosen.tree, self.listed.counts)
-        # An unneeded path is not read, and a tree with too many paths begins no new one.
-        if chosen.name not in needed or (full and mirrored is None):
-            return None, hold
-        return chosen.tree.secret(chosen.name, chosen.source), hold
+        is_full = _exceeds_max_secrets(chosen.tree, self.listed.counts)
+        if not is_allowed or (is_full and mirrored is None):
+            return None, hold  # a tree with too many paths begins no new one
+        if is_needed or self._is_mirrored_without_service(chosen, present, kept):
+            return chosen.tree.secret(chosen.name, chosen.source), hold
+        return None, hold  # an unneeded path is not read
 
-    def _paths_competing_for_name(
-        self, lower: str, needed: set[str]
-    ) -> tuple[list[_PathWithSecretName], _PathWithSecretName | None]:
-        """Return all KV paths that would get a secret name, and which of them already has it.
+    def _is_mirrored_without_service(
+        self, path: _PathWithSecretName, present: Sequence[_PathWithSecretName], kept: set[str]
+    ) -> bool:
+        if path.name in kept:
+            return not _is_deleted(path.source, self.vault)
+        is_full = _exceeds_max_secrets(path.tree, self.listed.counts)
+        return path.tree.mirror_all and path in present and not is_full
 
-        A path has the name if it is already mirrored under it. The second value is None if none is.
-        """
-        claims = [c for c in self.listed.claims.get(lower, ()) if c.source not in self.sources]
-        others = {claim.name for claim in claims} - needed
-        mirrored = self._path_already_mirrored_as([*sorted(needed), *sorted(others)])
-        if mirrored and mirrored not in claims:
-            claims.append(mirrored)  # it keeps its name although it is not listed (I9)
-        return claims, mirrored
-
-    def _why_name_is_unavailable(
-        self, lower: str, chosen: _PathWithSecretName, *, alone: bool
-    ) -> str:
-        """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
-
-        The text is a clause to append to the name, such as ", which Docker does not allow".
+    def _judge_rivals(
+        self,
+        chosen: _PathWithSecretName,
+        present: Sequence[_PathWithSecretName],
+        *,
+        is_mirrored: bool,
+        is_needed: bool,
+    ) -> tuple[bool, Hold | None]:
+        """Return whether ``chosen`` may have its name, and the hold for the paths that may not.
 
         Args:
-            lower: The name in lower case.
-            alone: Whether no other path can take the name: ``chosen`` is the only path that would
-                get it, or is already mirrored under it.
+            present: The paths that would get the name, and are not deleted.
         """
+        others = [claim for claim in present if claim != chosen]
+        is_left_over = chosen not in present and not is_needed
+        is_contested = bool(others) and not is_mirrored
+        if why := self._why_name_is_unavailable(chosen, is_contested=is_contested):
+            return False, _name_clash_hold(others if is_left_over else [chosen, *others], why)
+        hold = _name_clash_hold(others, f"which has versions of {chosen.source}")
+        if hold and is_left_over and hold.secret == chosen.name:
+            hold = replace(hold, steps=(*USUAL_STEPS[Reason.NAME_CLASH], _FORGET_FORMER_PATH))
+        return True, hold
+
+    def _why_name_is_unavailable(self, chosen: _PathWithSecretName, *, is_contested: bool) -> str:
+        """Return why the KV path ``chosen`` cannot get its secret name; empty if it can.
+
+        The text is a clause to follow the name, such as "which Docker does not allow".
+
+        Args:
+            is_contested: Whether another path has as much right to the name.
+        """
+        lower = chosen.name.lower()
         if lower in self.entries:
-            return ", which is listed below `secrets`"
+            return "which is listed below `secrets`"
+        if lower in self.files:
+            return "which is one of the `files` of an entry below `secrets`"
+        if lower in self.aliases and chosen.tree.alias:
+            return "which is the alias of an entry below `secrets`"
         if not is_valid_name(chosen.name):
-            return f", which Docker does not allow: {_ALLOWED_NAME_TEXT}"
-        return "" if alone else ", and that is one name to Docker"
+            return f"which Docker does not allow ({NAME_RULE})"
+        return "and that is one name to Docker" if is_contested else ""
 
     def _path_already_mirrored_as(self, names: Iterable[str]) -> _PathWithSecretName | None:
         """Return the tree's path that is already mirrored under one of these names; or None."""
@@ -326,17 +389,19 @@ class _NameResolver:
         return None
 
 
-_ALLOWED_NAME_TEXT = f"at most {MAX_NAME} letters, digits, `_`, `-` and `.`"
-
-
-def _name_clash_hold(claims: Sequence[_PathWithSecretName], outcome: str) -> Hold:
+def _name_clash_hold(claims: Sequence[_PathWithSecretName], why: str) -> Hold | None:
+    """Return the hold for paths that do not get their name; None if there are no such paths."""
+    if not claims:
+        return None
     sources = " and ".join(str(claim.source) for claim in claims[:3])
     more = f" and {len(claims) - 3} more" if len(claims) > 3 else ""  # noqa: PLR2004 - as above
+    name = claims[0].name
     message = (
-        f"{sources}{more} would be {outcome}; leave it out with `exclude`, or list it below"
+        f"{sources}{more} would be {name}, {why}; leave it out with `exclude`, or list it below"
         " `secrets` under another name"
     )
-    return Hold(secret=claims[0].name, reason=Reason.NAME_CLASH, message=message)
+    refused = tuple(claim.source for claim in claims)
+    return Hold(secret=name, reason=Reason.NAME_CLASH, message=message, refused=refused)
 
 
 # --- listings -------------------------------------------------------------------------------------
@@ -377,7 +442,7 @@ def _index_paths_by_secret_name(lists: tuple[tuple[Tree, tuple[str, ...]], ...])
         for lower, rivals in within_limit.items()
         if len(rivals) > 1 or not is_valid_name(lower)
     )
-    always = (c.name for rivals in within_limit.values() for c in rivals if c.tree.mirror_all)
+    always = (lower for lower, rivals in within_limit.items() for c in rivals if c.tree.mirror_all)
     return _TreeListing(by_name, frozenset(odd), frozenset(always), counts)
 
 

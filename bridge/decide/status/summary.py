@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context, backoffs_of
@@ -137,10 +137,7 @@ def _status_rows(
     names that a tree or a service's label asks for, but for which there is no secret.
     """
     target_by_name = {target.secret.name: target for target in targets}
-    unmet: dict[str, Hold] = {}
-    for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
-        if hold.secret not in target_by_name and hold.secret not in context.unconfigured_versions:
-            unmet.setdefault(hold.secret, hold)
+    unmet = _holds_on_names_without_secret(target_by_name, context)
 
     without = services_unable_to_get_secret(decision.holds, context)
     findings = group_by_key((finding.secret, finding) for finding in reported)
@@ -149,7 +146,7 @@ def _status_rows(
     deadlines_by_name = group_by_key((deadline.secret, deadline) for deadline in deadlines)
     alarms = {hold.secret: hold for hold in decision.holds if hold.reason == Reason.LEASE_ENDING}
     outages = dict(services_at_risk_in_vault_outage(deadlines, alarms, context))
-    for name in (*target_by_name, *sorted(context.unconfigured_versions), *unmet):
+    for name in dict.fromkeys((*target_by_name, *sorted(context.unconfigured_versions), *unmet)):
         target = target_by_name.get(name)
         own_services = () if name in context.unconfigured_versions else without.get(name, ())
         if target:
@@ -172,6 +169,17 @@ def _status_rows(
             age=ages.get(name),
             outages=outages,
         )
+
+
+def _holds_on_names_without_secret(configured: Container[str], context: Context) -> dict[str, Hold]:
+    """Return the hold to show for each name that a tree or a label could not turn into a secret."""
+    unmet: dict[str, Hold] = {}
+    for hold in sorted(context.unmet, key=lambda hold: (hold.secret, bool(hold.service))):
+        # That a path is refused says more than that the name's former path is gone.
+        has_own_status = hold.secret in context.unconfigured_versions and not hold.refused
+        if hold.secret not in configured and not has_own_status:
+            unmet.setdefault(hold.secret, hold)
+    return unmet
 
 
 def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings) -> Iterator[Hold]:

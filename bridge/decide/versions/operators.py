@@ -92,6 +92,8 @@ def _plan_request(target: SecretTarget, context: Context) -> Chain:
         return ()
     tree = tree_that_provides_secret(name, target.secret.source, context.desired.trees)
     if tree and request.do == RequestCommand.FORGET:
+        if target.hold and target.hold.reason in (Reason.LOOKING_AGAIN, *UNREACHABLE):
+            return ()  # the listing has deleted paths too, so only a read shows that it is back
         return _drop_outdated_forget_request(name, request, tree, context)
     document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.

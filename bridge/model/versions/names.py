@@ -16,6 +16,12 @@ _MAX_DOCKER_NAME = 64
 MAX_NAME = 52
 """The longest secret name: Docker's limit minus ``_v``, 5 digits and a suffix."""
 
+NAME_RULE = (
+    f"a name has at most {MAX_NAME} letters, digits, `_`, `-` and `.`, and begins and ends with a"
+    " letter or digit"
+)
+"""What ``is_valid_name`` demands, for messages."""
+
 MAX_INSTANCE = 40
 """The longest instance name, which is part of ``vault-bridge.<instance>.leader``."""
 

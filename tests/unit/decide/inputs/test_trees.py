@@ -12,7 +12,7 @@ from bridge.decide.inputs.inferred import infer_vault_view, with_mirrored_tree_s
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.errors import Exit
-from bridge.model.configuration.desired import Desired, Grant, Tree
+from bridge.model.configuration.desired import Content, Desired, Format, Grant, Tree
 from bridge.model.cycle.actions import CreateSecret, NoteState
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.leadership import write_vault_errors
@@ -376,3 +376,79 @@ def test_forget_lapses_if_a_later_listing_has_the_path(age: int, lapses: bool) -
     notes = actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)
     assert [note.reason for note in notes] == [Reason.SUPERSEDED] * lapses
     assert _condition(plan_of(_desired(), world), "shop_a").reason == Reason.FORGOTTEN
+
+
+def _with_deleted(world: World, *paths: str) -> World:
+    """Return the world after `vault kv delete` of listed paths."""
+    deleted = document(1)
+    deleted = replace(deleted, versions={1: replace(deleted.versions[1], deletion_time=NOW - 5)})
+    documents = {**world.vault.paths, **dict.fromkeys(map(APPS.below, paths), deleted)}
+    return replace(world, vault=replace(world.vault, paths=documents))
+
+
+@pytest.mark.parametrize("mirror_all", [False, True])
+def test_a_deleted_path_that_nothing_needs_is_absent_and_watched(mirror_all: bool) -> None:
+    desired = _desired(replace(TREE, mirror_all=mirror_all))
+    world = _with_deleted(_previews("abc"), "a")
+    leaders = plan_of(desired, world)
+    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
+    for plan in (leaders, plan_of(desired, inferred)):
+        assert (_condition(plan, "shop_a").reason, exit_code(plan)) == (Reason.UNMAPPED, Exit.DONE)
+    assert APPS.below("a") in resolve_trees_and_labels(desired, world).sources
+
+
+@pytest.mark.parametrize("service", [_api("shop_a"), _api(has=("shop_a_v1",))])
+def test_a_deleted_path_that_a_service_needs_is_held(service: Service) -> None:
+    world = _with_deleted(_world(["a"], [service], [] if service.asks else [_version("a")]), "a")
+    assert exit_code(plan_of(_desired(), world)) == Exit.HELD
+
+
+def test_a_deleted_path_contests_no_name() -> None:
+    desired = _desired(replace(TREE, mirror_all=True))
+    world = _with_deleted(_world(["a/b", "a_b", "n o", "c"]), "a/b", "n o", "c")
+    plan = plan_of(desired, world)
+    assert (_created(plan), plan.holds) == ({"shop_a_b_v1"}, ())
+    assert SecretSelection(desired, ["shop_c"]).unknown_names(plan, world) == ["shop_c"]
+
+
+def test_a_path_gets_no_name_of_an_entrys_file_or_alias() -> None:
+    raw = Content(format=Format.RAW, field="password")
+    files = replace(wanted("shop_tls"), content=Content(format=Format.FILES, files=(("key", raw),)))
+    aliased = replace(wanted("db"), aliases=(("", "shop_pw"),))
+    for alias, refused in ((False, ["tls/Key"]), (True, ["pw", "tls/Key"])):
+        tree = replace(TREE, mirror_all=True, alias=alias)
+        desired = replace(_desired(tree), secrets=(files, aliased))
+        holds = resolve_trees_and_labels(desired, _world(["pw", "tls/Key"])).holds
+        assert [hold.refused for hold in holds] == [(APPS.below(path),) for path in refused]
+
+
+def test_a_version_leaves_its_plain_name_to_an_alias_that_is_yet_to_come() -> None:
+    desired = _desired(replace(TREE, mirror_all=True, alias=True))
+    created = _created(plan_of(desired, _world(["key", "KEY_v1"])))
+    (suffixed,) = created - {"shop_KEY_v1_v1"}
+    assert suffixed.startswith("shop_key_v1_")
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [
+        {},
+        _version("key").labels,
+        alias_labels("default", "former", "", "id"),
+        alias_labels("other", "shop_a", "", "id"),
+    ],
+)
+def test_an_alias_is_held_while_another_docker_secret_has_its_name(labels) -> None:
+    holder = DockerSecret("holder", "Shop_A", 0.0, labels)
+    desired = _desired(replace(TREE, mirror_all=True, alias=True))
+    plan = plan_of(desired, _world(["a"], secrets=[_version("a"), holder]))
+    assert (_condition(plan, "shop_a").state, exit_code(plan)) == (State.HELD, Exit.HELD)
+    assert _holds(plan)["shop_a"].refused == (APPS.below("a"),)
+
+
+def test_forget_does_not_lapse_before_the_path_is_read() -> None:
+    world = _previews("abc")
+    request = OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW - 60))
+    vault = replace(world.vault, paths={**world.vault.paths, APPS.below("a"): NOT_READ_YET})
+    world = World(vault, replace(world.swarm, wishes={"shop_a": request}))
+    assert not actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)
