@@ -61,7 +61,7 @@ def _parse_version(
     default="30m",
     help="Give up after this time. The default starts anew while services roll or bake.",
 )
-@status_option("in the path's mount and in `secret`")
+@status_option("in the path's mount, in `secret`, and where the token finds a bridge for the path")
 @click.option(
     "--instance",
     "instances",
@@ -103,7 +103,7 @@ def wait(
         wait_exit_code,
         warning_if_awaited_write_is_old,
     )
-    from bridge.cli.wait.reader import RotationStatusReader
+    from bridge.cli.wait.reader import RotationStatusReader, with_answering_swarms
     from bridge.cli.wait.token import UserTokenRenewer
     from bridge.runtime.clock import boot_clock
 
@@ -142,6 +142,8 @@ def wait(
         }
         print_json(request | written | outcome | {"freed": revocable_values_json(verdicts)})
         sys.exit(code)
-    for line in closing_lines(goal, verdicts, boot_clock() - started):
+    for line in with_answering_swarms(
+        list(closing_lines(goal, verdicts, boot_clock() - started)), verdicts
+    ):
         say(line)
     sys.exit(code)

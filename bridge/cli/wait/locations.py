@@ -5,11 +5,16 @@ Every function raises ``VaultError``.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 
 from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
+from bridge.model.configuration.settings import StatusSettings
+from bridge.model.reasons import Reason
+from bridge.report.vault_status.documents import INDEX, Index, parse_status_document
+from bridge.report.vault_status.verdict import may_mirror_path
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import KvDocumentStore, mount_and_engine_type_of
+from bridge.servers.vault.documents import KvDocumentStore, kv2_mounts, mount_and_engine_type_of
 
 READER_POLICY_HINT = (
     "ask for the policy that `vault-bridge policy --reader` prints for the swarm's operators"
@@ -21,6 +26,8 @@ NO_STATUS_HINT = (
 PERMISSION_ERRORS = (VaultRefused, LoginRefused)
 """The errors for a 403. It looks like a refused login if the token may not look itself up."""
 
+_HOLDS_NO_STATUS = (Reason.MOUNT_MISSING, Reason.NOT_KV_V2)
+
 
 def split_mount_and_path(vault: Vault, path: str) -> tuple[str, str, str]:
     """Return a path's mount, the rest of the path, and the engine if Vault reveals it."""
@@ -28,6 +35,51 @@ def split_mount_and_path(vault: Vault, path: str) -> tuple[str, str, str]:
     if not path.startswith(f"{mount}/"):
         mount = path.partition("/")[0]
     return mount, path.removeprefix(f"{mount}/"), engine
+
+
+def default_locations(
+    vault: Vault, path: str, mounts: Sequence[str]
+) -> tuple[list[tuple[str, str]], list[str]]:
+    """Return where ``wait`` looks for a path's status without ``--status``.
+
+    That is the default prefix in ``mounts``, and in any further mount in which the token can see a
+    bridge that uses the path. A mount that does not exist is left out.
+
+    Returns:
+        The mount and prefix of each location that can be listed, and ``MOUNT/PREFIX`` of those in
+        ``mounts`` that cannot. A swarm may report there. If none can be listed, the first counts as
+        listable, so that reading it gives the error.
+    """
+    prefix = StatusSettings().prefix
+    usable, unknown = [], []
+    for mount in mounts:
+        try:
+            KvDocumentStore(vault.session, mount).names(f"{prefix}/")
+        except PERMISSION_ERRORS as error:
+            if not (isinstance(error, VaultRefused) and error.reason in _HOLDS_NO_STATUS):
+                unknown.append(mount)
+        else:
+            usable.append(mount)
+    further = (mount for mount in kv2_mounts(vault.session) if mount not in mounts)
+    usable += (mount for mount in further if _has_status_of_path(vault, mount, prefix, path))
+    if not usable:
+        return [((unknown or mounts)[0], prefix)], []
+    return [(mount, prefix) for mount in usable], [f"{mount}/{prefix}" for mount in unknown]
+
+
+def _has_status_of_path(vault: Vault, mount: str, prefix: str, path: str) -> bool:
+    store = KvDocumentStore(vault.session, mount)
+    folders = []
+    with suppress(*PERMISSION_ERRORS):
+        folders = [name for name in store.names(f"{prefix}/") if name.endswith("/")]
+    for folder in folders:
+        try:
+            index = parse_status_document(Index, store.read(f"{prefix}/{folder}{INDEX}").data)
+        except PERMISSION_ERRORS:
+            return True  # that bridge may use the path
+        if index and may_mirror_path(path, index):
+            return True
+    return False
 
 
 def instance_folders(

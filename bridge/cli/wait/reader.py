@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
 import click
 
+from bridge import encode
 from bridge.cli.wait.follow import Verdicts, wait_exit_code
 from bridge.cli.wait.locations import (
     NO_STATUS_HINT,
-    PERMISSION_ERRORS,
     READER_POLICY_HINT,
+    default_locations,
     instance_folders,
     split_mount_and_path,
     vault_time,
@@ -41,6 +41,7 @@ from bridge.report.vault_status.verdict import (
     WaitResult,
     WaitVerdict,
     awaited_version_changes_any_secret,
+    may_mirror_path,
     wait_verdicts,
 )
 from bridge.servers.vault import Vault
@@ -74,7 +75,10 @@ class RotationStatusReader:
         self._vault, self._path, self._required_instances = vault, path, frozenset(instances)
         self._mount, self._path_in_mount, engine = split_mount_and_path(vault, path)
         self._locations = [split_mount_and_path(vault, prefix)[:2] for prefix in prefixes]
-        self._locations = self._locations or self._default_status_locations(engine)
+        self._unknown_locations: list[str] = []
+        if not prefixes:
+            mounts = self._default_status_mounts(engine)
+            self._locations, self._unknown_locations = default_locations(vault, path, mounts)
         self._indexes: dict[str, tuple[StoredDocument, StoredDocument]] = {}
         self._triggers = TriggerWriter(vault, path, warn)
         self._has_waited = False
@@ -149,7 +153,22 @@ class RotationStatusReader:
             verdict.result in (WaitResult.ROLLING, WaitResult.HELD, WaitResult.AWAY)
             for verdict in verdicts.values()
         )
-        return verdicts | self._missing_instance_verdicts(verdicts, {name for name, _ in statuses})
+        present = {name for name, _ in statuses}
+        verdicts |= self._missing_instance_verdicts(verdicts, present)
+        return verdicts | self._unknown_location_verdicts(present)
+
+    def _unknown_location_verdicts(self, present: set[str]) -> dict[tuple[str, str], WaitVerdict]:
+        """Return a verdict for each default location that the token may not list."""
+        if self._required_instances and self._required_instances <= present:
+            return {}  # the user has said which swarms count
+        message = "the token may not list it, so a swarm that uses the path may be overlooked"
+        options = (word for prefix in self.prefixes for word in ("--status", prefix))
+        to_do = (
+            f"{READER_POLICY_HINT}. Only if you know that no swarm reports elsewhere, add"
+            f" `{encode.shell(*options)}`"
+        )
+        unknown = WaitVerdict(WaitResult.AWAY, message, to_do, inf)
+        return {(location, ""): unknown for location in self._unknown_locations}
 
     def _verdicts_of_instance(
         self, goal: WaitGoal, instance: InstanceDocuments | WaitVerdict
@@ -160,9 +179,10 @@ class RotationStatusReader:
         trigger = instance.heartbeat.trigger if instance.heartbeat else None
         if trigger and self._triggers.was_written(trigger):
             return verdicts  # they rest on a read that followed the question
+        _, index = self._indexes[instance.folder]
         return {
             secret: with_time_of_next_vault_read(
-                verdict, goal, instance, secret, started=self._started
+                verdict, goal, instance, secret, started=self._started, indexed=index.created
             )
             for secret, verdict in verdicts.items()
         }
@@ -174,7 +194,7 @@ class RotationStatusReader:
         if isinstance(instance, WaitVerdict) or instance.heartbeat is None:
             return instance
         trigger = instance.heartbeat.trigger
-        if trigger is None:
+        if trigger is None or (instance.index and not may_mirror_path(self._path, instance.index)):
             return instance
         self._triggers.write_once(trigger)
         return replace(instance, answered=self._triggers.is_answered(trigger))
@@ -260,15 +280,10 @@ class RotationStatusReader:
         )
         return (status for entry in instances for status in entry.secrets.values() if status)
 
-    def _default_status_locations(self, engine: str) -> list[tuple[str, str]]:
-        default, usable = StatusSettings(), []
+    def _default_status_mounts(self, engine: str) -> list[str]:
         may_be_kv = engine == "kv2" or not (engine or self._path_looks_like_role())
-        mounts = [self._mount, default.mount] if may_be_kv else [default.mount]
-        for mount in dict.fromkeys(mounts):
-            with suppress(*PERMISSION_ERRORS):
-                self._document_store_for_mount(mount).names(f"{default.prefix}/")
-                usable.append(mount)
-        return [(mount, default.prefix) for mount in usable or mounts[:1]]
+        own = [self._mount] if may_be_kv else []
+        return list(dict.fromkeys((*own, StatusSettings().mount)))
 
     def _read_kv_metadata(self) -> KvDocument:
         try:
@@ -283,6 +298,20 @@ class RotationStatusReader:
 
     def _document_store_for_mount(self, mount: str) -> KvDocumentStore:
         return KvDocumentStore(self._vault.session, mount)
+
+
+def with_answering_swarms(lines: Sequence[str], verdicts: Verdicts) -> list[str]:
+    """Return the last lines of ``wait``, ending with the instances that reported on the path.
+
+    A swarm that never wrote a status is overlooked, and only the user can see that it is missing.
+    """
+    silent = (WaitResult.AWAY, WaitResult.SKIPPED)
+    names = {name for (name, _), v in verdicts.items() if name and v.result not in silent}
+    sentence = f"Swarms that answered: {encode.line(', '.join(sorted(names))) or 'none'}."
+    if wait_exit_code(verdicts) != Exit.DONE or any(v.to_do for v in verdicts.values()):
+        return [*lines, sentence]
+    *before, conclusion = lines
+    return [*before, f"{conclusion} {sentence}"]
 
 
 def _find_version(document: KvDocument, number: int) -> Version | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from bridge import encode
 
@@ -15,6 +15,7 @@ class Rule:
     Attributes:
         parameters: The only parameters that a request may have; empty for any.
         glob: Whether a ``*`` at the end of the path is meant as a wildcard.
+        any_segment: Whether a ``+`` in the path is meant as a wildcard.
     """
 
     path: str
@@ -22,6 +23,7 @@ class Rule:
     why: str
     parameters: tuple[str, ...] = ()
     glob: bool = False
+    any_segment: bool = field(default=False, kw_only=True)
 
     def is_granted_by(self, capabilities: Iterable[str]) -> bool:
         """Return whether a token has ``root``, or at least one of the rule's capabilities.
@@ -48,7 +50,7 @@ class Rule:
         """
         if self.path.endswith("*") and not self.glob:
             cause = "Vault reads a `*` at the end as a wildcard"
-        elif "+" in self.path.split("/") or "+*" in self.path:
+        elif ("+" in self.path.split("/") and not self.any_segment) or "+*" in self.path:
             cause = "Vault reads this `+` as a wildcard"
         elif "{{" in self.path or "}}" in self.path:
             cause = "Vault reads `{{` and `}}` as a template"

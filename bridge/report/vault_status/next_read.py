@@ -10,9 +10,9 @@ The module is pure. All times come from Vault's clock.
 from __future__ import annotations
 
 from dataclasses import replace
-from math import ceil
+from math import ceil, inf
 
-from bridge.model.reasons import GONE_FROM_VAULT, Reason
+from bridge.model.reasons import GONE_FROM_VAULT, NOT_CONFIGURED, Reason
 from bridge.model.text.times import duration_text, parse_seconds, timestamp
 from bridge.report.vault_status.verdict import (
     HEARTBEAT_LEEWAY,
@@ -39,6 +39,7 @@ def with_time_of_next_vault_read(
     secret: str,
     *,
     started: float,
+    indexed: float = inf,
 ) -> WaitVerdict:
     """Return a result of ``wait`` whose message says when the bridge next reads the path.
 
@@ -49,26 +50,47 @@ def with_time_of_next_vault_read(
 
     Args:
         started: When ``wait`` began.
+        indexed: When the instance's index was written.
     """
     period = instance.heartbeat.poll_period if instance.heartbeat else None
-    if not secret or goal.current is None or period is None or period <= _SHORT_PERIOD:
+    if goal.current is None or period is None or period <= _SHORT_PERIOD:
         return verdict
     pace = f"reads the path every {duration_text(period)}"
 
-    if verdict.result == WaitResult.HELD and _is_held_by_vault_read_error(instance, secret):
-        due = ceil(started + period)
+    if verdict.result == WaitResult.HELD:
+        written = parse_seconds(goal.current.created)
+        if secret and _is_held_by_vault_read_error(instance, secret):
+            due = ceil(started + period)
+        elif _may_hold_predate_write(goal, instance, secret, is_index_older=indexed < written):
+            due = ceil(written + period)
+        else:
+            return verdict
         if instance.now > due + _MAX_REPORT_DELAY:
             return verdict
         message = f"the bridge {pace}, next by {timestamp(due)}. Until now: {verdict.message}"
         return replace(verdict, result=WaitResult.UNCONFIRMED, message=message)
 
     status = instance.secrets.get(secret)
-    if verdict.result == WaitResult.UNCONFIRMED and (status is None or status.seen != goal.current):
+    is_unseen = status is None or status.seen != goal.current
+    if secret and verdict.result == WaitResult.UNCONFIRMED and is_unseen:
         due = ceil(parse_seconds(goal.current.created) + period)
         if instance.now > due + HEARTBEAT_LEEWAY:
             return replace(verdict, message=f"{verdict.message}; it normally {pace}")
         return replace(verdict, message=f"{verdict.message}; it {pace}, next by {timestamp(due)}")
     return verdict
+
+
+def _may_hold_predate_write(
+    goal: WaitGoal, instance: InstanceDocuments, secret: str, *, is_index_older: bool
+) -> bool:
+    """Return whether a hold may be from before the bridge read the path's current version."""
+    status = instance.secrets.get(secret)
+    if status is None:
+        return is_index_older  # the index has the hold, as for a path that a tree refuses
+    # A tree takes a deleted path up again. An entry that was removed does not come back.
+    index = instance.index
+    is_of_tree = index is not None and any(goal.path.startswith(t.folder) for t in index.trees)
+    return is_of_tree and status.reason in NOT_CONFIGURED and status.seen != goal.current
 
 
 def _is_held_by_vault_read_error(instance: InstanceDocuments, secret: str) -> bool:
