@@ -57,7 +57,7 @@ def with_one_line_for_each_gist(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def _collapse_many_passed_checks(passed: list[Finding]) -> list[Finding]:
-    general = [finding for finding in passed if _is_about_the_installation(finding)]
+    general = [finding for finding in passed if is_about_the_installation(finding)]
     count = len(passed) - len(general)
     if count <= _MAX_PASSED_LISTED:
         return passed
@@ -65,7 +65,8 @@ def _collapse_many_passed_checks(passed: list[Finding]) -> list[Finding]:
     return [*general, Finding(Level.OK, "secrets", message)]
 
 
-def _is_about_the_installation(finding: Finding) -> bool:
+def is_about_the_installation(finding: Finding) -> bool:
+    """Return whether a finding is about no single secret or service."""
     section = finding.where.partition(".")[0].partition("[")[0]
     return section in _INSTALLATION
 

@@ -53,9 +53,9 @@ def deploy(options: Options, /, **given: Any) -> None:
     """Apply an edited configuration, or a new image, to the bridge's own stack.
 
     It checks the files with the bridge's login, names missing Vault rights, and shows the plan and
-    the load on Vault. On an error the running bridge stays untouched. Otherwise it deploys the
-    stack, and waits until a new bridge leads. It exits with 5 if the new tasks fail, and with 3
-    after the timeout.
+    the load on Vault. On an error the running bridge stays untouched; a secret or service that is
+    held without the edit too is only a warning. Otherwise it deploys the stack, and waits until a
+    new bridge leads. It exits with 5 if the new tasks fail, and with 3 after the timeout.
 
     It needs the launcher that `init` writes. If the stack file has HAProxy before the engine, it
     puts the guard in its place.
@@ -182,6 +182,7 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
     """Print the plan and the findings of `check`; return ``Exit.DONE`` if the deploy may go on."""
     from bridge.check import Level
     from bridge.check.folder_lists import POLLING
+    from bridge.check.standing_errors import downgrade_standing_errors
     from bridge.check.summary import with_one_line_for_each_gist
     from bridge.cli.check import findings_to_print, run_checks
     from bridge.decide.preview.forecast import forecast_changes
@@ -195,6 +196,8 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
     if not describe_undeployed_edit(deployment.engine, deployment.launcher, Path(options.config)):
         # its outage must not stop an upgrade
         findings = list(map(downgrade_unreachable_database, findings))
+    deployed = deployment.deployed_content
+    findings = downgrade_standing_errors(findings, configuration, options.config, deployed)
     code = max(finding.code for finding in findings)
     if code in (Exit.DONE, Exit.HELD):  # another refused login would count towards a lockout
         desired = configuration.desired
