@@ -11,6 +11,7 @@ hash of any engine.
 from __future__ import annotations
 
 import hashlib
+import ipaddress
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -44,7 +45,7 @@ def fingerprint(spec: Mapping[str, Any]) -> str:
     template = spec.get("TaskTemplate") or {}
     if FINGERPRINT in template:
         return str(template[FINGERPRINT])
-    template = _without_unset_fields(template)
+    template = _without_unset_fields(_with_canonical_nameservers(template))
     if (template.get("RestartPolicy") or {}).get("Condition") == "none":
         return _digest([template, spec.get("Mode")])
     return _digest(template)
@@ -63,7 +64,31 @@ def template_hashes_by_engine(spec: Mapping[str, Any]) -> list[TemplateHashes]:
     template = spec.get("TaskTemplate") or {}
     if FINGERPRINT in template:
         return [TemplateHashes(*map(str, pair)) for pair in template[HASHES_BY_ENGINE_KEY]]
-    return [_hashes_of(form) for form in _forms_by_engine(_without_secrets(template))]
+    as_written = _without_secrets(template)
+    canonical = _with_canonical_nameservers(as_written)
+    forms = [*_forms_by_engine(canonical)]
+    if canonical != as_written:
+        forms += _forms_by_engine(as_written)  # the labels of releases up to 0.10.0 hold these
+    return [_hashes_of(form) for form in forms]
+
+
+def _with_canonical_nameservers(template: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Spell nameservers as Engine 29 prints them. Earlier engines print the user's spelling."""
+    container = template.get("ContainerSpec") or {}
+    dns = container.get("DNSConfig") or {}
+    if not dns.get("Nameservers"):
+        return template
+    dns = {**dns, "Nameservers": [_canonical_address(text) for text in dns["Nameservers"]]}
+    return {**template, "ContainerSpec": {**container, "DNSConfig": dns}}
+
+
+def _canonical_address(text: str) -> str:
+    try:
+        address = ipaddress.IPv6Address(text)
+    except ValueError:
+        return text  # an IPv4 address has only one spelling
+    # Python's own spelling of a mapped address depends on its version.
+    return f"::ffff:{address.ipv4_mapped}" if address.ipv4_mapped else str(address)
 
 
 def _forms_by_engine(template: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
@@ -118,7 +143,7 @@ def release_hash_ignoring_force(task_spec: Mapping[str, Any]) -> str:
     if UNFORCED_TEMPLATE_HASH_KEY in task_spec:
         return str(task_spec[UNFORCED_TEMPLATE_HASH_KEY])
     release = _without_key(_without_key(task_spec, "Placement"), "ForceUpdate")
-    return _digest(_without_unset_fields(_without_secrets(release)))
+    return _digest(_without_unset_fields(_with_canonical_nameservers(_without_secrets(release))))
 
 
 def service_settings_hash(spec: Mapping[str, Any]) -> str:
