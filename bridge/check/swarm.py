@@ -338,6 +338,14 @@ def _check_spec(
         yield Finding(Level.WARNING, service.name, message, gist=gist)
     if service.runs_to_completion:
         return
+    # Swarm keeps `max_attempts` + 1 tasks of each slot then, whatever the swarm's history limit.
+    if (raw["Spec"]["TaskTemplate"].get("RestartPolicy") or {}).get("MaxAttempts") == 1:
+        gist = "`max_attempts: 1` shortens its task history to 2"
+        message = (
+            f"{gist}, so a crash loop after the bake may go unnoticed, and a regular exit may count"
+            " as a crash: raise `restart_policy.max_attempts`, or remove it"
+        )
+        yield Finding(Level.WARNING, service.name, message, gist=gist)
     if shortage := why_no_room_for_task(raw["Spec"], nodes):
         message = f"{Reason.CANNOT_BE_SCHEDULED}: {shortage}"
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
