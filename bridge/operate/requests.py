@@ -839,7 +839,7 @@ def _effects_of_forget(
     source = versions[0].identity.source
     tree = tree_that_provides_secret(name, source, desired.trees)
     if tree and tree.mirror_all:
-        yield f"Its tree has `mirror: always`, so this lapses if Vault still lists {source}."
+        yield f"Its tree has `mirror: always`, so this lapses unless {source} is deleted in Vault."
     alias_names = {alias.name for alias in view.aliases_of(desired.instance, name)}
     if aliases := sorted(alias_names.difference(kept)):
         remove = encode.shell("docker", "secret", "rm", *aliases)
