@@ -305,7 +305,7 @@ def with_answering_swarms(lines: Sequence[str], verdicts: Verdicts) -> list[str]
 
     A swarm that never wrote a status is overlooked, and only the user can see that it is missing.
     """
-    silent = (WaitResult.AWAY, WaitResult.SKIPPED)
+    silent = (WaitResult.AWAY, WaitResult.UNCONFIRMED, WaitResult.SKIPPED)
     names = {name for (name, _), v in verdicts.items() if name and v.result not in silent}
     sentence = f"Swarms that answered: {encode.line(', '.join(sorted(names))) or 'none'}."
     if wait_exit_code(verdicts) != Exit.DONE or any(v.to_do for v in verdicts.values()):
