@@ -82,7 +82,10 @@ def _default_status_locations(vault: Vault) -> list[tuple[str, str]]:
     default, used = StatusSettings(), []
     for mount in dict.fromkeys((default.mount, *kv2_mounts(vault.session))):
         with suppress(*PERMISSION_ERRORS):
-            if KvDocumentStore(vault.session, mount).names(f"{default.prefix}/"):
+            store = KvDocumentStore(vault.session, mount)
+            if instances := store.names(f"{default.prefix}/"):
+                # A reader's policy lets `wait` find other teams' bridges, and denies this.
+                store.names(f"{default.prefix}/{instances[0].removesuffix('/')}/")
                 used.append(mount)
     return [(mount, default.prefix) for mount in used or [default.mount]]
 

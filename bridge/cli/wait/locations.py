@@ -52,14 +52,19 @@ def default_locations(
     """
     prefix = StatusSettings().prefix
     usable, unknown = [], []
+    has_found_bridge = False
     for mount in mounts:
         try:
-            KvDocumentStore(vault.session, mount).names(f"{prefix}/")
+            names = KvDocumentStore(vault.session, mount).names(f"{prefix}/")
         except PERMISSION_ERRORS as error:
             if not (isinstance(error, VaultRefused) and error.reason in _HOLDS_NO_STATUS):
                 unknown.append(mount)
-        else:
+            continue
+        # Beside a team's own status, `secret/` may have other teams' bridges. Their outages must
+        # not fail this team's `wait`.
+        if not has_found_bridge or _has_status_of_path(vault, mount, prefix, path):
             usable.append(mount)
+        has_found_bridge |= bool(names)
     further = (mount for mount in kv2_mounts(vault.session) if mount not in mounts)
     usable += (mount for mount in further if _has_status_of_path(vault, mount, prefix, path))
     if not usable:
@@ -74,10 +79,12 @@ def _has_status_of_path(vault: Vault, mount: str, prefix: str, path: str) -> boo
         folders = [name for name in store.names(f"{prefix}/") if name.endswith("/")]
     for folder in folders:
         try:
-            index = parse_status_document(Index, store.read(f"{prefix}/{folder}{INDEX}").data)
+            stored = store.read(f"{prefix}/{folder}{INDEX}")
         except PERMISSION_ERRORS:
             return True  # that bridge may use the path
-        if index and may_mirror_path(path, index):
+        index = parse_status_document(Index, stored.data)
+        is_unclear = stored.version > 0 and index is None
+        if is_unclear or (index and may_mirror_path(path, index)):
             return True
     return False
 
