@@ -24,10 +24,10 @@ from tests.support.swarm import SLEEP
 
 
 def follow_page(lab, title, replacements):
-    """Run a section with a token for all of the mount."""
+    """Run a section with a token for all of the mount, and the reader's policy."""
     may = '["create", "read", "update", "list"]'
     lab.vault.policy(lab.name("team"), f'path "{lab.mount}/*" {{ capabilities = {may} }}')
-    token = lab.vault.make_token(lab.name("team"))
+    token = lab.vault.make_token(lab.name("team"), lab.name("reader"))
     environ = lab.environ(PATH=tools(lab.folder), VAULT_ADDR=lab.vault.address, VAULT_TOKEN=token)
     script = instead(script_of(PAGE, title), {"secret/": f"{lab.mount}/", **replacements})
     return bash(script, lab.folder, environ)
