@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 from functools import partial, update_wrapper
 from typing import TYPE_CHECKING, Any
 
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan
+    from bridge.model.stored.user_location import UnconfirmedUser
     from bridge.operate.requests import Operator
     from bridge.servers.swarm import Swarm
 
@@ -60,6 +62,7 @@ def _as_request_command(
     is_rollback: bool = False,
     afresh: bool = False,
     urgent: bool = False,
+    issues: bool = False,
 ) -> Callable[[Callable[..., str]], click.Command]:
     """Turn a function that stores a request for the secret ``name`` into a command.
 
@@ -73,12 +76,15 @@ def _as_request_command(
             request makes one due.
         urgent: Whether it accepts an invalid configuration as long as the instance and the swarm
             are clear: an incident must not wait for a correction.
+        issues: Whether it asks for a new credential, so that the result says if that was tested.
     """
     options = (_REASON, wait, _TIMEOUT) if wait else (_REASON,)
 
     def decorate(make_request: Callable[..., str]) -> click.Command:
         return command(
-            _command_callback(make_request, is_rollback=is_rollback, afresh=afresh, urgent=urgent),
+            _command_callback(
+                make_request, is_rollback=is_rollback, afresh=afresh, urgent=urgent, issues=issues
+            ),
             *options,
         )
 
@@ -86,7 +92,7 @@ def _as_request_command(
 
 
 def _command_callback(
-    make_request: Callable[..., str], *, is_rollback: bool, afresh: bool, urgent: bool
+    make_request: Callable[..., str], *, is_rollback: bool, afresh: bool, urgent: bool, issues: bool
 ) -> Callable[..., None]:
     """Return a callback that stores the request, reports it, and follows it with ``--wait``.
 
@@ -96,6 +102,9 @@ def _command_callback(
     def run(
         options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **arguments: Any
     ) -> None:
+        from bridge.operate.follow import (
+            is_newest_credential_tested,
+        )
         from bridge.operate.fresh_read import ask_leader_to_read_vault
         from bridge.operate.own_read import read_vault_via_leader_or_directly
         from bridge.operate.requests import Operator
@@ -111,56 +120,113 @@ def _command_callback(
                     read_vault_via_leader_or_directly, swarm, configuration, Clock()
                 )
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
+            name = arguments["name"]
+            # Read first: once the user is dropped, its generation may be gone too.
+            at_risk = _leaked_users_with_lasting_sessions(swarm, desired, **arguments)
             summary = make_request(operator, **arguments)
             if not options.as_json:
-                say(summary)
-                if operator.has_requested and not wait:
-                    say(_request_only_recorded_message(**arguments))
-            code = None
-            doubts: list[str] = []
+                _print_request(summary, operator, wait, arguments)
+            code = _warn_of_users(name, at_risk)
+            result = _Result(Exit.HELD if wait else code)
             try:
                 if wait and configuration is None:
                     say("Cannot wait for the result: that needs a valid configuration.", err=True)
-                    code = Exit.USAGE
+                    result.code = Exit.USAGE
                 elif wait and configuration:
                     until = WaitUntil(wait) if isinstance(wait, str) else WaitUntil.ROLLED
-                    names = dict.fromkeys((arguments["name"], *arguments.get("more", ())))
                     follow = partial(
                         _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    code, doubts = _wait_for_all_requests(
+                    outcome = _wait_for_all_requests(
                         options,
                         operator,
-                        names,
+                        dict.fromkeys((name, *arguments.get("more", ()))),
                         follow,
                         timeout,
                         is_rollback=is_rollback,
                         until=until,
                     )
+                    if until != WaitUntil.ENDED:  # nothing has shown what the revocation does
+                        outcome.code = max(outcome.code, code)
+                    if issues and outcome.code == Exit.DONE:
+                        outcome.is_tested = is_newest_credential_tested(swarm, desired, name)
+                    result = outcome
             finally:
-                _print_result(options, summary, wait, doubts, done=code == Exit.DONE)
-        sys.exit(code or Exit.DONE)
+                _print_result(options, summary, wait, result, issues=issues)
+        sys.exit(result.code)
 
     return update_wrapper(click.pass_obj(run), make_request)
 
 
-def _print_result(
-    options: Options, summary: str, wait: object, doubts: Sequence[str], *, done: bool
+def _leaked_users_with_lasting_sessions(
+    swarm: Swarm,
+    desired: Desired,
+    *,
+    name: str,
+    now: bool = False,
+    revoke_first: bool = False,
+    **_: object,
+) -> list[UnconfirmedUser]:
+    from bridge.operate.follow import read_users_whose_sessions_would_stay
+
+    return read_users_whose_sessions_would_stay(swarm, desired, name) if now or revoke_first else []
+
+
+def _print_request(
+    summary: str, operator: Operator, wait: object, arguments: dict[str, Any]
 ) -> None:
+    say(summary)
+    if operator.has_requested and not wait:
+        say(_request_only_recorded_message(**arguments))
+
+
+@dataclass(slots=True)
+class _Result:
+    """How a command's request has ended.
+
+    Attributes:
+        is_in_doubt: Whether a former user may have outlived its lease.
+        is_tested: Whether anything has tested the new credential; None without a new one.
+    """
+
+    code: Exit
+    is_in_doubt: bool = False
+    is_tested: bool | None = None
+
+
+def _print_result(
+    options: Options, summary: str, wait: object, result: _Result, *, issues: bool
+) -> None:
+    done = bool(wait) and result.code == Exit.DONE
     if options.as_json:
-        print_json({"asked": summary, "done": done})
+        tested = {"tested": bool(result.is_tested)} if issues else {}
+        print_json({"asked": summary, "done": done} | tested)
     elif done:
-        say(_success_message(wait, is_in_doubt=bool(doubts)))
-    for line in doubts:
-        say(encode.line(line), err=True)
+        say(_success_message(wait, result))
 
 
-def _success_message(wait: object, *, is_in_doubt: bool) -> str:
+def _success_message(wait: object, result: _Result) -> str:
+    from bridge.report.vault_status.explanation import UNTESTED
+
     if wait != WaitUntil.ENDED:
-        return "Done."
-    if is_in_doubt:
-        return "Done. Vault has revoked the former lease, but its user may still log in."
-    return "Done. The former credential is no longer valid."
+        former = ""
+    elif result.is_in_doubt:
+        former = "Vault has revoked the former lease, but its user may still log in."
+    else:
+        former = "The former credential is no longer valid."
+    if result.is_tested is False:
+        former = former or "No running task has the former credential."
+        return f"{former} {UNTESTED}: test it now."
+    return f"Done. {former}".rstrip()
+
+
+def _warn_of_users(name: str, users: Sequence[UnconfirmedUser]) -> Exit:
+    """Print what a revocation leaves of these users, and return the exit code."""
+    from bridge.report.unconfirmed_users import unconfirmed_users_lines
+
+    for line in unconfirmed_users_lines(name, users):
+        say(encode.line(line), err=True)
+    return Exit.HELD if any(user.has_access for user in users) else Exit.DONE
 
 
 def _wait_for_all_requests(
@@ -172,17 +238,11 @@ def _wait_for_all_requests(
     *,
     is_rollback: bool,
     until: WaitUntil,
-) -> tuple[Exit, list[str]]:
-    """Follow each secret's request within one timeout.
-
-    Returns:
-        The worst exit code, and the lines that warn of users who may have outlived their lease.
-    """
-    from bridge.report.unconfirmed_users import unconfirmed_users_lines
-
+) -> _Result:
+    """Follow each secret's request within one timeout; the result has the worst exit code."""
     began = time.monotonic()
     codes = []
-    doubts: list[str] = []
+    is_in_doubt = False
     for name in names:
         spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)
@@ -193,9 +253,10 @@ def _wait_for_all_requests(
         codes.append(_report_outcome(options, plan, name, expected, is_rollback=is_rollback))
         if until == WaitUntil.ENDED:
             codes.append(_warn_of_unrevoked_credentials(plan, name))
-            for condition in (c for c in plan.conditions if c.name == name):
-                doubts += unconfirmed_users_lines(condition)
-    return max(codes), doubts
+            users = [u for c in plan.conditions if c.name == name for u in c.unconfirmed_users]
+            codes.append(_warn_of_users(name, users))
+            is_in_doubt = is_in_doubt or bool(users)
+    return _Result(max(codes), is_in_doubt)
 
 
 def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
@@ -380,7 +441,7 @@ def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] =
     return operator.retry(name, reason, more=more)
 
 
-@_as_request_command(wait=_WAIT_UNTIL)
+@_as_request_command(wait=_WAIT_UNTIL, issues=True)
 @click.argument("name", shell_complete=complete_configured_names)
 @click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
 @click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
@@ -389,6 +450,9 @@ def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reas
 
     The former credential expires `lease.grace` after its last task has exited. Needs only the
     swarm.
+
+    Exit 3 also means that the role's revocation leaves the former user (with `--wait=ended`), or
+    its open sessions (with `--now` or `--revoke-first`). The command prints how to end them.
     """
     return operator.rotate(name, reason, at_once=now, first=revoke_first)
 

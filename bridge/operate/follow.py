@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from math import inf
 
 from bridge.decide.commands.expected_version import ExpectedVersion
 from bridge.decide.commands.pending_work import (
@@ -19,11 +20,13 @@ from bridge.decide.commands.pending_work import (
     why_request_waits,
     why_revocations_fail,
 )
+from bridge.decide.credentials.unconfirmed_users import users_whose_sessions_would_stay
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
 from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.versions.tested import have_services_tested
 from bridge.errors import ELECTION_ERRORS, BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired
@@ -33,6 +36,7 @@ from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import ADVANCING, Reason
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, WaitUntil
+from bridge.model.stored.user_location import UnconfirmedUser
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused
@@ -113,6 +117,24 @@ def wait_for_request(
             raise RequestTimedOut(message, hint="`vault-bridge status` shows its progress")
         memory = next_memory(resolved, memory, world, (), now)
         time.sleep(SWARM_POLL_INTERVAL)
+
+
+def read_users_whose_sessions_would_stay(
+    swarm: Swarm, desired: Desired, name: str
+) -> list[UnconfirmedUser]:
+    """Return the present users of a secret whose open sessions a revocation would leave."""
+    view, _ = _read_swarm(swarm, desired, Clock(), inf, lambda _: None)
+    return users_whose_sessions_would_stay(view.versions_of(desired.instance, name))
+
+
+def is_newest_credential_tested(swarm: Swarm, desired: Desired, name: str) -> bool:
+    """Return whether a service or ``precheck`` has tested the newest credential of a secret."""
+    view, holder = _read_swarm(swarm, desired, Clock(), inf, lambda _: None)
+    has_precheck = any(secret.name == name and secret.precheck for secret in desired.secrets)
+    if has_precheck and holder and name not in holder.unchecked:
+        return True
+    newest = view.versions_of(desired.instance, name)[:1]
+    return any(have_services_tested(version, desired.verify, view) for version in newest)
 
 
 def _is_rollout_advancing(plan: Plan, name: str) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from math import ceil
 from typing import TYPE_CHECKING
@@ -11,7 +10,6 @@ from bridge.errors import ContentRefused, Exit, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
 from bridge.model.content.payload import render
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
-from bridge.model.text.statements import statements_as_sql_text
 from bridge.model.text.times import duration_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
@@ -20,19 +18,9 @@ if TYPE_CHECKING:
     from bridge.servers.vault import Vault
 
 
-_CLOSES_CONNECTIONS = re.compile(
-    r"(\b|_)(kill(?!\s+((hard|soft)\s+)?query\b)|terminate|disconnect)", re.IGNORECASE
-)
-"""SQL that closes connections. ``KILL QUERY`` does not: it only aborts a statement."""
-
 TERMINATE_CONNECTIONS_SQL = (
     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"
 )
-
-
-def statements_close_connections(statements: Iterable[str] | None) -> bool:
-    """Return whether statements, or a procedure that they name, appear to close connections."""
-    return bool(_CLOSES_CONNECTIONS.search(statements_as_sql_text(statements)))
 
 
 def check_username_and_password(source: Source, desired: Desired) -> Iterator[Finding]:

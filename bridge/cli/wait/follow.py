@@ -11,7 +11,7 @@ from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
 from bridge.report.vault_status.documents import FreedValue
-from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE
+from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 
@@ -223,6 +223,14 @@ def revocable_values_json(verdicts: Verdicts) -> list[dict[str, object]]:
     ]
 
 
+def is_new_value_tested(verdicts: Verdicts) -> bool:
+    """Return whether all secrets are done, and each new value that replaces one was tested."""
+    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
+    replacing = [verdict for verdict in done if verdict.revocable_value_text] or done
+    is_done = bool(done) and wait_exit_code(verdicts) == Exit.DONE
+    return is_done and all(verdict.is_tested for verdict in replacing)
+
+
 def _revocable_value_names(verdicts: Verdicts) -> list[str]:
     """Return each value that may be revoked once, although several secrets may have had it."""
     docker_names: dict[str, list[str]] = {}
@@ -269,21 +277,31 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
             "It replaced no version that the bridge manages, so nothing may be revoked."
             " If tasks had a hand-made secret before, that may have had the same value."
         )
-    values = _join_with_and(names)
     if goal.is_request or goal.current is None:
-        if not any(verdict.freed for verdict in verdicts.values()):
-            # Its Docker secret, which had its name, is usually removed with its lease.
-            return "The former credential is no longer needed."
-        if names[1:]:
-            return f"The former credentials, {values}, are no longer needed."
-        return f"The former credential, {values}, is no longer needed."
-    subject = "values are" if names[1:] else "value is"
-    note = f"The former {subject} no longer needed: {values} may be revoked."
+        return _former_credential_note(names, verdicts)
+    values = _join_with_and(names)
+    if is_new_value_tested(verdicts):
+        subject = "values are" if names[1:] else "value is"
+        note = f"The former {subject} no longer needed: {values} may be revoked."
+    else:
+        note = f"No task has the former value. {UNTESTED}: test it before you revoke {values}."
     done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
     # A version that is named for one field may still have the present value of another.
     if len({verdict.revocable_value_text for verdict in done if not verdict.has_own_numbers}) > 1:
         note += " Revoke only the fields that have changed: others may still be in use."
     return f"{note} {untried}".rstrip()
+
+
+def _former_credential_note(names: Sequence[str], verdicts: Verdicts) -> str:
+    subject, verb = "former credential", "is"
+    # Its Docker secret, which had its name, is usually removed with its lease.
+    if any(verdict.freed for verdict in verdicts.values()):
+        if names[1:]:
+            subject, verb = "former credentials", "are"
+        subject += f", {_join_with_and(names)},"
+    if is_new_value_tested(verdicts):
+        return f"The {subject} {verb} no longer needed."
+    return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
 
 
 def _untried_former_note(goal: WaitGoal, verdicts: Verdicts) -> str:

@@ -14,7 +14,7 @@ then reports a successful revocation, and the user can still log in.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep
@@ -24,7 +24,7 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Owner, Reason
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.user_location import USER_LEFT, UserLocation, user_location_label
+from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION, UserLocation
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 
@@ -81,16 +81,20 @@ def is_revocation_awaiting_role_fix(version: SecretVersion, context: Context) ->
 def plan_recording_location_of_db_user(generation: Generation, context: Context) -> Decision:
     """Return the action that records where a generation's database user was created.
 
-    The decision is empty if the label exists already, or if the Vault role does not say where it
-    creates users. The label may be missing after an upgrade of the bridge.
+    The label may be missing after an upgrade of the bridge. Only its word on sessions follows later
+    changes of the role: `rotate` warns by it before the revocation, and cannot read Vault.
     """
     version = generation.mirror
-    if version.leased is None or version.leased.user_place or version.is_gone:
+    role = _vault_role_of_lease(version, context.vault)
+    current = UserLocation.read(role.user_place) if isinstance(role, RoleDocument) else None
+    if version.leased is None or version.is_gone or current is None:
         return EMPTY_DECISION
-    put = user_location_label(_vault_role_of_lease(version, context.vault))
-    if not put:
+    recorded = UserLocation.read(version.leased.user_place)
+    location = replace(recorded or current, keeps_sessions_on=current.keeps_sessions_on)
+    if location == recorded:
         return EMPTY_DECISION
-    why = "the connection of its user is recorded"
+    put = {USER_LOCATION: location.write()}
+    why = "its role's connection and revocation are recorded"
     note = Annotate.for_version(version, reason=Reason.LEASE_KEPT, why=why, put=put)
     return Decision(chains=each_action_in_own_chain(note))
 

@@ -5,7 +5,7 @@ The steps are data. Each output, such as `status` or the status page, words them
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from bridge.model.advice.step import Command, Setting, Step, Steps, Wait, Write
@@ -18,6 +18,8 @@ from bridge.model.advice.table import (
 from bridge.model.cycle.conditions import Condition, UnrevokedCredential
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Owner, Reason
+from bridge.model.stored.user_location import UnconfirmedUser
+from bridge.model.text.statements import Dialect
 
 _MAX_SERVICES_WITH_STEPS = 5
 """Most services whose individual steps are listed in the advice for one cause."""
@@ -89,17 +91,35 @@ def advice_for_unchecked_credential(condition: Condition) -> Steps:
     return (step,) if step else ()
 
 
-def advice_for_unconfirmed_users(condition: Condition) -> Steps:
-    """Return the advice on users that may have outlived their lease; empty if there are none."""
-    users = condition.unconfirmed_users
-    if not users:
-        return ()
-    lock = (
-        f"lock or drop the user {' and the user '.join(users)} in the database and end open"
-        " sessions, since Vault has revoked only the lease"
+def advice_for_unconfirmed_users(users: Sequence[UnconfirmedUser]) -> Steps:
+    """Return the advice on users that may outlive their lease; empty if there are none."""
+    texts = []
+    if names := [user.name for user in users if user.may_log_in]:
+        texts.append(
+            f"lock or drop the user {' and the user '.join(names)} in the database and end open"
+            " sessions, since Vault has revoked only the lease"
+        )
+    texts += dict.fromkeys(_how_to_end_sessions(user) for user in users if user.sessions_on)
+    if texts:
+        texts.append("correct the role's `revocation_statements`, as `vault-bridge check` says")
+    return tuple(Step(text, then=bool(n), by=Owner.WRITER) for n, text in enumerate(texts))
+
+
+def _how_to_end_sessions(user: UnconfirmedUser) -> str:
+    name = user.name.replace("'", "''")
+    if user.sessions_on == Dialect.MYSQL:
+        name = name.replace("\\", "\\\\")
+        find = f"SELECT id FROM information_schema.processlist WHERE user = '{name}'"  # noqa: S608
+        return f"once the user cannot log in, run `KILL` for each id that `{find}` lists"
+    # PostgreSQL no longer shows the name in the sessions of a dropped user.
+    end = (
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"  # noqa: S608 - it is only printed
+        f" WHERE usename = '{name}' OR (usename IS NULL AND usesysid IS NOT NULL)"
     )
-    correct = "let the role's `revocation_statements` drop or lock its users"
-    return Step(lock, by=Owner.WRITER), Step(correct, then=True, by=Owner.WRITER)
+    return (
+        f"once the user cannot log in, run `{end}` on the primary and each replica, which also ends"
+        " the sessions of other dropped users"
+    )
 
 
 def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str) -> Steps:

@@ -11,6 +11,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.user_location import UnconfirmedUser
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
 
@@ -178,7 +179,7 @@ class LeaseCondition:
         by_expiry: Whether the next step is due because ``hard_end`` is near.
         retiring: Whether the bridge has stopped renewing it on purpose.
         may_still_work: Whether it is retired or lost, but is not known to be invalid.
-        unconfirmed_users: The users that it has replaced, and who may still log in although
+        unconfirmed_users: The users that it has replaced, and who may still have access although
             Vault has revoked their lease.
     """
 
@@ -196,7 +197,7 @@ class LeaseCondition:
     by_expiry: bool = False
     retiring: bool = False
     may_still_work: bool = False
-    unconfirmed_users: tuple[str, ...] = ()
+    unconfirmed_users: tuple[UnconfirmedUser, ...] = ()
 
     @property
     def expires(self) -> float | None:
@@ -348,8 +349,8 @@ class Condition:
         return tuple(service.name for service in self.services if service.failure)
 
     @property
-    def unconfirmed_users(self) -> tuple[str, ...]:
-        """The former users who may still log in, although Vault has revoked their lease."""
+    def unconfirmed_users(self) -> tuple[UnconfirmedUser, ...]:
+        """The former users who may still have access, although Vault has revoked their lease."""
         return self.leases[-1].unconfirmed_users if self.leases else ()
 
     @property

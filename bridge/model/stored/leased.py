@@ -18,7 +18,12 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import KvLease
 from bridge.model.content.fields import string_field_value
 from bridge.model.reasons import Reason
-from bridge.model.stored.user_location import USER_LEFT, USER_LOCATION, read_unconfirmed_users
+from bridge.model.stored.user_location import (
+    USER_LEFT,
+    USER_LOCATION,
+    UnconfirmedUser,
+    read_unconfirmed_users,
+)
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import (
     Life,
@@ -87,7 +92,7 @@ class Leased:
         user_place: For a database user: the ``UserLocation`` of its role when it was issued.
         user_left: Why the user may have outlived its lease; empty if nothing suggests that.
         unconfirmed_users: The users of this and earlier generations whose lease Vault has revoked
-            by statements that may have kept them.
+            by statements that may have kept them, or their sessions.
         revocation_failed: Since when its revocation is known to fail, RFC 3339; otherwise empty.
     """
 
@@ -112,7 +117,7 @@ class Leased:
     chain: str = ""
     user_place: str = ""
     user_left: str = ""
-    unconfirmed_users: tuple[str, ...] = ()
+    unconfirmed_users: tuple[UnconfirmedUser, ...] = ()
     revocation_failed: str = ""
 
     @property

@@ -9,7 +9,9 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
+from typing import Any
 
+from bridge.model.text.statements import Dialect
 from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 from bridge.model.versions.labels import PREFIX
 
@@ -26,12 +28,16 @@ class UserLocation:
         connection: The role's ``db_name``.
         created_in, dropped_in: For MongoDB: the ``db`` of its creation and revocation statements.
         may_keep_users: Whether its revocation statements appear to neither drop nor lock a user.
+        keeps_users: Whether that is known.
+        keeps_sessions_on: The kind of server, if they are known to leave a user's open sessions.
     """
 
     connection: str
     created_in: str | None = None
     dropped_in: str | None = None
     may_keep_users: bool = field(default=False, kw_only=True)
+    keeps_users: bool = field(default=False, kw_only=True)
+    keeps_sessions_on: Dialect | None = field(default=None, kw_only=True)
 
     @property
     def drops_in_wrong_database(self) -> bool:
@@ -55,13 +61,16 @@ class UserLocation:
             return None
         try:
             stored = json.loads(text)
+            sessions = stored.get("keeps_sessions_on")
             return cls(
                 stored["connection"],
                 stored.get("created_in"),
                 stored.get("dropped_in"),
                 may_keep_users=bool(stored.get("may_keep_users")),
+                keeps_users=bool(stored.get("keeps_users")),
+                keeps_sessions_on=Dialect(sessions) if sessions else None,
             )
-        except (KeyError, TypeError, ValueError):
+        except (AttributeError, KeyError, TypeError, ValueError):
             return None
 
 
@@ -72,17 +81,49 @@ def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
     return {}
 
 
-def unconfirmed_users_label(users: Iterable[str]) -> dict[str, str]:
-    """Return the label that names the users who may still log in, although their lease is gone."""
-    return {UNCONFIRMED_USERS: json.dumps(list(users))}
+@dataclass(frozen=True, kw_only=True, slots=True)
+class UnconfirmedUser:
+    """A database user who may still have access, although Vault has revoked its lease.
+
+    Attributes:
+        may_log_in: Whether the statements of the revocation appeared to keep it.
+        logs_in: Whether they are known to have kept it.
+        sessions_on: The kind of server, if it may have leaked and its sessions were left open.
+    """
+
+    name: str
+    may_log_in: bool = False
+    logs_in: bool = False
+    sessions_on: Dialect | None = None
+
+    @property
+    def has_access(self) -> bool:
+        """Whether the bridge knows that the revocation has not shut the user out."""
+        return self.logs_in or self.sessions_on is not None
 
 
-def read_unconfirmed_users(labels: Mapping[str, str]) -> tuple[str, ...]:
+def unconfirmed_users_label(users: Iterable[UnconfirmedUser]) -> dict[str, str]:
+    """Return the label that names the users who may have outlived their lease."""
+    return {UNCONFIRMED_USERS: json.dumps([asdict(user) for user in users])}
+
+
+def read_unconfirmed_users(labels: Mapping[str, str]) -> tuple[UnconfirmedUser, ...]:
     """Return the users in that label; none if it is missing or damaged."""
     if UNCONFIRMED_USERS not in labels:
         return ()
     try:
         users = json.loads(labels[UNCONFIRMED_USERS])
-    except ValueError:
+        return tuple(map(_read_unconfirmed_user, users)) if isinstance(users, list) else ()
+    except (KeyError, TypeError, ValueError):
         return ()
-    return tuple(map(str, users)) if isinstance(users, list) else ()
+
+
+def _read_unconfirmed_user(stored: Any) -> UnconfirmedUser:
+    if isinstance(stored, str):  # releases up to 0.10.0 stored only the name
+        return UnconfirmedUser(name=stored, may_log_in=True)
+    return UnconfirmedUser(
+        name=str(stored["name"]),
+        may_log_in=bool(stored["may_log_in"]),
+        logs_in=bool(stored["logs_in"]),
+        sessions_on=Dialect(stored["sessions_on"]) if stored["sessions_on"] else None,
+    )

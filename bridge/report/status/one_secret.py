@@ -87,7 +87,7 @@ def print_secret_details(
     details = list(detail_lines(condition, holds))
     for line in (
         *details,
-        *unconfirmed_users_lines(condition),
+        *unconfirmed_users_lines(condition.name, condition.unconfirmed_users),
         *unchecked_credential_lines([condition]),
         *do_not_revoke_warnings([condition]),
     ):

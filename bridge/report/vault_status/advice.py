@@ -151,7 +151,7 @@ class VaultUserAdviser:
             warning_steps = steps if is_warned else ()
             return self.advice_from_steps(join_advice_steps((obstacle_steps, warning_steps)), None)
         if not steps and condition.state == State.SYNCED:
-            doubts = advice_for_unconfirmed_users(condition)
+            doubts = advice_for_unconfirmed_users(condition.unconfirmed_users)
             unchecked = advice_for_unchecked_credential(condition)
             return self.advice_from_steps(join_advice_steps((doubts, unchecked)), None)
         return self.advice_from_steps(steps, cause)

@@ -113,6 +113,9 @@ class SecretStatus:
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
+        kept_users: The former users who, or whose sessions, are known to have outlived their lease.
+        tested: Whether a health check, ``verify``, ``precheck`` or a finished run has tested
+            ``complete``.
         unchecked: Why ``precheck`` does not test the credential in use, see
             ``WhyCredentialIsUnchecked``.
         next_step: The first step of ``to_do`` in a few words.
@@ -153,6 +156,8 @@ class SecretStatus:
     lost: Annotated[bool, Field(alias="lost")] = False
     failing: Annotated[tuple[str, ...], Field(alias="failing")] = ()
     unrevoked: Annotated[tuple[int, ...], Field(alias="unrevoked")] = ()
+    kept_users: Annotated[tuple[str, ...], Field(alias="kept_users")] = ()
+    tested: Annotated[bool, Field(alias="tested")] = False
     unchecked: Annotated[str | None, Field(alias="unchecked")] = None
     next_step: Annotated[str | None, Field(alias="next_step")] = None
     steps: Annotated[tuple[str, ...], Field(alias="steps")] = ()

@@ -12,6 +12,10 @@ from bridge.model.text.engine_phrases import translate_engine_phrases
 
 ASK_OPERATORS = "ask the swarm's operators to"
 KEEP_FORMER_VALUE = "Do not revoke the former value"
+UNTESTED = (
+    "The new one is untested, since the bridge reports no health check, `verify`, `precheck` or"
+    " finished run"
+)
 
 _HELD_BACK = re.compile(
     r"[^:]+: \S+ is held back, since it (?P<outcome>failed on \S+): (?P<cause>.+)", re.DOTALL

@@ -14,7 +14,9 @@ from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quara
 from bridge.decide.credentials.due import unanswered_rotation_request
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
+from bridge.decide.versions.tested import have_services_tested
 from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
@@ -241,6 +243,7 @@ def _status_parts_by_secret(
                 holds=holds.get(name, ()),
                 requests=inbox,
                 configured=secrets.keys(),
+                probes=desired.verify,
                 has_pending_step=name in pending,
                 guesses_workers=desired.rollout.guesses_workers,
             )
@@ -348,6 +351,7 @@ class _SecretStatusBuilder:
     holds: Sequence[Hold] = field(kw_only=True)
     requests: advice.RequestPath | None = field(kw_only=True)
     configured: Collection[str] = field(kw_only=True)
+    probes: Sequence[Probe] = field(kw_only=True)
     has_pending_step: bool = field(kw_only=True)
     guesses_workers: bool = field(kw_only=True)
 
@@ -503,10 +507,22 @@ class _SecretStatusBuilder:
             lost=condition.has_lost_credential,
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
+            kept_users=self._kept_users(),
+            tested=self._is_tested(complete),
             unchecked=condition.unchecked,
         )
         status = self._with_version_names(status, current, reached)
         return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
+
+    def _kept_users(self) -> tuple[str, ...]:
+        return tuple(user.name for user in self.condition.unconfirmed_users if user.has_access)
+
+    def _is_tested(self, version: SecretVersion | None) -> bool:
+        if version is None:
+            return False
+        if self.desired and self.desired.precheck and not self.condition.unchecked:
+            return True
+        return have_services_tested(version, self.probes, self.world.swarm)
 
     def _with_version_names(
         self, status: SecretStatus, current: SecretVersion | None, reached: SecretVersion | None

@@ -106,6 +106,7 @@ class WaitVerdict:
         is_unused_secret: Whether no service has the secret, so that no task has tried the version.
         untried_former: The version that was replaced before any service had it; None if there is
             none. It is not among the values that may be revoked.
+        is_tested: Whether anything has tested the awaited version, beyond tasks that stay up.
     """
 
     result: WaitResult
@@ -125,6 +126,7 @@ class WaitVerdict:
     has_own_numbers: bool = field(default=False, kw_only=True)
     is_unused_secret: bool = field(default=False, kw_only=True)
     untried_former: int | None = field(default=None, kw_only=True)
+    is_tested: bool = field(default=False, kw_only=True)
 
 
 UPDATING = WaitVerdict(
@@ -365,7 +367,8 @@ def _verdicts_by_secret(
             verdict = replace(verdict, ends_in=parse_seconds(status.resumes) - instance.now)
         if goal.current and goal.path != status.source:  # a role's path has only generations
             verdict = _with_name_before_numbers(verdict, name)
-        verdicts[name] = replace(verdict, keep_former=not (status.lost or status.unrevoked))
+        keep_former = not (status.lost or status.unrevoked or status.kept_users)
+        verdicts[name] = replace(verdict, keep_former=keep_former)
     return verdicts
 
 
@@ -436,6 +439,7 @@ def _secret_verdict(goal: WaitGoal, status: SecretStatus, *, changed: bool) -> W
             docker_name=status.running_name,
             is_unused_secret=not status.services and status.running_version is None,
             untried_former=_version_replaced_without_services(goal, status),
+            is_tested=status.tested,
         )
     return _incomplete_rotation_verdict(goal, status)
 
@@ -584,6 +588,8 @@ def _complete_rotation_verdict(
         held = status.rollout == "held" and status.reason != Reason.PAUSED
         verdict = _verdict_from_status(WaitResult.HELD if held else WaitResult.ROLLING, status)
         return replace(verdict, reached=True, is_imminent=not held)
+    if status.kept_users:
+        return WaitVerdict(WaitResult.HELD, status.summary, status.to_do, steps=status.steps)
     frees = (
         _replaced_value_text(goal, status)
         if former == "unused" or _former_version_was_pruned(status)

@@ -178,7 +178,7 @@ def credential_warnings_suffix(condition: Condition) -> str:
             text += f"; the user {credential.user} of v{credential.version} may still log in"
         else:
             text += f"; the credential of v{credential.version} may still be valid"
-    if warning := unconfirmed_users_warning(condition):
+    if warning := unconfirmed_users_warning(condition.unconfirmed_users):
         text += f"; {warning}"
     return f"{text}; {condition.unchecked.message}" if condition.unchecked else text
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.model.stored.user_location import UserLocation
-from bridge.model.text.statements import may_revocation_leave_user
+from bridge.model.text.statements import revocation_of
 
 _MONGODB_DEFAULT = "admin"
 
@@ -19,7 +19,13 @@ def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | N
         return None
     creation = _parse_first_statement_as_json(role.get("creation_statements"))
     if not _is_mongodb_creation_statement(creation):
-        return UserLocation(connection, may_keep_users=may_revocation_leave_user(role))
+        left = revocation_of(role)
+        return UserLocation(
+            connection,
+            may_keep_users=left.may_keep_user,
+            keeps_users=left.keeps_user,
+            keeps_sessions_on=left.dialect if left.keeps_sessions else None,
+        )
     revocation = _parse_first_statement_as_json(role.get("revocation_statements"))
     return UserLocation(
         connection,

@@ -13,7 +13,12 @@ from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.user_location import UserLocation
-from bridge.model.text.statements import may_revocation_leave_user, statements_as_sql_text
+from bridge.model.text.statements import (
+    Dialect,
+    revocation_of,
+    statements_as_sql_text,
+    statements_close_connections,
+)
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
@@ -22,7 +27,6 @@ from bridge.sources.checks import (
     TERMINATE_CONNECTIONS_SQL,
     check_username_and_password,
     rounded_up_duration,
-    statements_close_connections,
 )
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.database.statements import (
@@ -117,10 +121,6 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         yield from check_revocation_statements(source, definition, where)
 
 
-_MYSQL = re.compile(r"\}\}['\"`]?@|'\{\{\w+\}\}'\s+IDENTIFIED", re.IGNORECASE)
-_POSTGRESQL = re.compile(
-    r'CREATE\s+(ROLE|USER)\s+"?\{\{[^;]*(PASSWORD\s+\'|\sLOGIN\s*;)', re.IGNORECASE
-)
 _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
 """An ACL rule of Redis or Valkey."""
 
@@ -128,28 +128,25 @@ _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECA
 def check_revocation_statements(
     source: Source, role: Mapping[str, Any], where: str
 ) -> Iterator[Finding]:
-    """Report a role whose revocation leaves the user, or leaves its connections open.
-
-    The bridge may not read which plugin a role uses, so the database is inferred from the creation
-    statements.
-    """
+    """Report a role whose revocation leaves the user, or leaves its connections open."""
     creation = statements_as_sql_text(role.get("creation_statements"))
-    revocation = statements_as_sql_text(role.get("revocation_statements")).strip()
-    if _MYSQL.search(creation):
-        yield from check_mysql_role_keeps_definers(source, creation, revocation, where)
-    if may_revocation_leave_user(role):
-        yield finding_for_revocation_that_keeps_users(source, where)
+    statements = statements_as_sql_text(role.get("revocation_statements")).strip("; \n")
+    revocation = revocation_of(role)
+    if revocation.dialect == Dialect.MYSQL:
+        yield from check_mysql_role_keeps_definers(source, creation, statements, where)
+    if revocation.may_keep_user:
+        yield finding_for_revocation_that_keeps_users(source, revocation, where)
 
     if statements_close_connections(role.get("revocation_statements")):
         return
     if "{{" not in creation and _ACL_RULE.search(creation):
         return  # Redis and Valkey close the connections of a deleted user
-    if _MYSQL.search(creation):
+    if revocation.dialect == Dialect.MYSQL:
         remedy = (
             "let the role's `revocation_statements` drop the user and then run"
             " `KILL USER '{{name}}'` (MariaDB), or a procedure that runs `KILL` for them (MySQL)"
         )
-    elif _POSTGRESQL.search(creation):
+    elif revocation.dialect == Dialect.POSTGRESQL:
         remedy = (
             "let the role's `revocation_statements` run "
             f"`{TERMINATE_CONNECTIONS_SQL}` and then drop the user"

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.user_location import UserLocation
+from bridge.model.text.statements import Dialect, Revocation
 from bridge.model.versions.source import Source
 
 _GRANT = re.compile(r"\bGRANT\s+([^;]*?)\s+(ON|TO)\b", re.IGNORECASE)
@@ -31,13 +32,24 @@ def check_mongodb_revocation_database(
         yield Finding(Level.WARNING, where, message)
 
 
-def finding_for_revocation_that_keeps_users(source: Source, where: str) -> Finding:
+def finding_for_revocation_that_keeps_users(
+    source: Source, revocation: Revocation, where: str
+) -> Finding:
     """Return the warning about a role whose revocation neither drops nor locks its users."""
-    # PostgreSQL refuses to drop a user who has rights, so the remedy there is the lock.
+    if revocation.dialect == Dialect.POSTGRESQL:
+        # PostgreSQL refuses to drop a user who has rights.
+        remedy = 'begin the role\'s `revocation_statements` with `ALTER ROLE "{{name}}" NOLOGIN;`'
+    elif revocation.dialect == Dialect.MYSQL:
+        accounts = ", ".join(f"'{{{{name}}}}'@'{host}'" for host in revocation.kept_hosts)
+        drop = f"`DROP USER IF EXISTS {accounts};`" if accounts else "`DROP USER` for each host"
+        remedy = f"let the role's `revocation_statements` run {drop}"
+    elif revocation.dialect == Dialect.SQL_SERVER:
+        remedy = "empty the role's `revocation_statements`, since Vault's own drop the login too"
+    else:
+        remedy = "let the role's `revocation_statements` drop or lock what it logs in with"
     message = (
         f"revoking a lease of {source} does not drop its user or lock it, so it may still log in:"
-        ' begin the role\'s `revocation_statements` with `ALTER ROLE "{{name}}" NOLOGIN;`'
-        " (PostgreSQL) or `DROP USER` (others), and lock the users of earlier leases by hand"
+        f" {remedy}, and lock the users of earlier leases by hand"
     )
     return Finding(Level.WARNING, where, message)
 

@@ -15,6 +15,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.user_location import UserLocation
+from bridge.model.text.statements import Revocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
@@ -169,7 +170,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             location = UserLocation.read(seen.user_place)
             yield from check_mongodb_revocation_database(source, location, where)
             if location and location.may_keep_users:
-                yield finding_for_revocation_that_keeps_users(source, where)
+                yield finding_for_revocation_that_keeps_users(source, Revocation(), where)
         else:
             unknown += ", and how long its leases last"
         message = f"Vault serves {source}; only the first credential shows {unknown}"

@@ -18,6 +18,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Leased
+from bridge.model.text.statements import statements_close_connections
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
@@ -29,7 +30,6 @@ from bridge.sources.checks import (
     check_capabilities,
     check_username_and_password,
     rounded_up_duration,
-    statements_close_connections,
 )
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential, config_keys_of
 from bridge.sources.static.source import StaticRoles

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any, cast
 
 import pytest
@@ -14,10 +15,11 @@ from bridge.config import Configuration
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.content.payload import Concealed
-from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import WaitUntil
+from bridge.model.stored.user_location import UnconfirmedUser
 from bridge.operate import follow as follow_wish
 from bridge.operate import requests
 from bridge.operate.follow import RequestTimedOut
@@ -97,6 +99,8 @@ def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
     monkeypatch.setattr(Options, "load", lambda _options, **_: configuration)
     monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, **_: recorder)
     monkeypatch.setattr(follow_wish, "wait_for_request", recorder.follow)
+    monkeypatch.setattr(follow_wish, "read_users_whose_sessions_would_stay", lambda *_: [])
+    monkeypatch.setattr(follow_wish, "is_newest_credential_tested", lambda *_: True)
     return recorder
 
 
@@ -195,6 +199,19 @@ def test_wait_exits_with_the_outcome_of_the_request(
     assert ("Done." in result.output) == (code == 0)
     assert ("db on api: why" in result.stderr) == (code != 0)
     assert json.loads(_run(command, "db", "--wait", "--json").output)["done"] == (code == 0)
+
+
+@pytest.mark.parametrize(("is_known", "code"), [(True, 3), (False, 0)])
+def test_only_a_user_who_is_known_to_stay_fails_the_command(operator, is_known, code) -> None:
+    user = UnconfirmedUser(name="v-1", may_log_in=True, logs_in=is_known)
+    ends = dict.fromkeys(("lease_ends", "custody_ends", "hard_end"))
+    lease = LeaseCondition(version=2, next="", unconfirmed_users=(user,), **ends)
+    (condition,) = _plan(*_SYNCED).conditions
+    operator.plan = Plan(chains=(), holds=(), conditions=(replace(condition, leases=(lease,)),))
+    result = _run("rotate", "db", "--wait=ended")
+    assert result.exit_code == code
+    assert "lock or drop the user v-1" in result.stderr
+    assert "no longer valid" not in result.output
 
 
 @pytest.mark.parametrize("paused", ["", "db"])

@@ -8,6 +8,8 @@ import pytest
 
 from bridge.decide.commands.pending_work import why_revocations_fail
 from bridge.decide.credentials.stage import lease_action
+from bridge.decide.credentials.unconfirmed_users import users_whose_sessions_would_stay
+from bridge.decide.status.advice import advice_for_unconfirmed_users
 from bridge.evidence.invalidation import credential_validity_fields
 from bridge.model.cycle.actions import CredentialStep
 from bridge.model.reasons import Reason
@@ -16,6 +18,7 @@ from bridge.model.stored.user_location import (
     UserLocation,
     read_unconfirmed_users,
 )
+from bridge.model.text.statements import Dialect
 from bridge.report.next_step import next_step
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.pending import plan_as_shown_by_status
@@ -35,7 +38,7 @@ def _doubts(site):
     """Return the users that the leader doubts, which a command without Vault must doubt too."""
     (condition,), (inferred,) = site.plan.conditions, site.plan_without_vault().conditions
     assert condition.unconfirmed_users == inferred.unconfirmed_users
-    return set(condition.unconfirmed_users)
+    return {user.name for user in condition.unconfirmed_users}
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
@@ -54,6 +57,26 @@ def test_the_statements_at_the_revocation_decide_the_doubt(issued, revoked, endi
     ENDINGS["now"](site)
     site.settle()
     assert not _doubts(site)
+
+
+@pytest.mark.parametrize("dialect", [Dialect.POSTGRESQL, Dialect.MYSQL])
+@pytest.mark.parametrize("ending", ["rotate", "now", "revoke-first"])
+def test_open_sessions_count_only_after_a_leak(dialect, ending):
+    site = Site(DB)
+    _set_role(site, DROPS)
+    assert not users_whose_sessions_would_stay(site.look().versions)
+    _set_role(site, replace(DROPS, keeps_sessions_on=dialect))
+    (user,) = users_whose_sessions_would_stay(site.look().versions)
+    assert {user.name} == site.first_users
+    assert user.name in advice_for_unconfirmed_users([user])[0].text
+    ENDINGS[ending](site)
+    site.settle()
+    assert _doubts(site) == (set() if ending == "rotate" else site.first_users)
+
+
+def test_the_label_of_an_earlier_release_is_only_a_doubt():
+    (user,) = read_unconfirmed_users({UNCONFIRMED_USERS: '["v-1"]'})
+    assert (user.name, user.may_log_in, user.has_access) == ("v-1", True, False)
 
 
 def test_a_deleted_role_revokes_by_its_former_statements():
@@ -83,7 +106,7 @@ def test_a_doubt_from_before_the_next_generation_is_handed_on():
     assert _doubts(site) == site.first_users
 
 
-@pytest.mark.parametrize("text", ["[", '"name"'])
+@pytest.mark.parametrize("text", ["[", '"name"', "[1]"])
 def test_a_damaged_label_names_no_user(text):
     assert read_unconfirmed_users({UNCONFIRMED_USERS: text}) == ()
 

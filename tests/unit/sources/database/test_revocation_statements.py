@@ -67,3 +67,12 @@ def test_check_and_the_bridge_have_the_same_doubt(creation, revocation, leaves_u
     assert any("may still log in" in finding.message for finding in findings) == leaves_user
     stored = where_role_keeps_database_users(role).write()
     assert UserLocation.read(stored).may_keep_users == leaves_user
+
+
+def test_the_advice_for_sql_server_does_not_leave_the_login():
+    role = {
+        "creation_statements": ["CREATE LOGIN [{{name}}] WITH PASSWORD = '{{password}}'"],
+        "revocation_statements": ["DROP USER [{{name}}]"],
+    }
+    warning, _ = check_revocation_statements(ROLE, role, "secrets.db")
+    assert "empty the role's `revocation_statements`" in warning.message
