@@ -98,7 +98,7 @@ class HandRotated:
         assert self.state() == before
 
         rotate = instead(script_of(PAGE, ROTATE), {"api_key": "db_password"})
-        freed = "v1 (was db_password_v2 in Docker) and the hand-made db_password_v1 may be revoked"
+        freed = "you revoke v1 (was db_password_v2 in Docker) and the hand-made db_password_v1"
         assert freed in site.sh(f"new=rotated\n{rotate}")
         for service in self.services[:2]:
             assert self.swarm.read(service, "db_password") == ["rotated"]

@@ -8,7 +8,7 @@ from tests.integration.vault_status import enable, wait
 
 pytestmark = pytest.mark.delivery
 
-FREED = "no longer needed"
+FREED = "No task has the former value"
 
 
 def start_by_hand(lab, value, name="key_v2"):

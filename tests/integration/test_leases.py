@@ -279,7 +279,7 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
     waited = [line for line in output.splitlines() if line.startswith("Waiting for ")]
     assert waited[0] == "Waiting for the bridge to carry out `rotate`."
     assert f"Waiting for services: {lab.name('api')}." in waited
-    assert "Done." in output
+    assert "The former credential is no longer valid." in output
     output = lab.run("rollback", name, "--to", "1", code=3).stderr
     assert "CredentialEnded" in output
     assert "rotate" in output
@@ -289,7 +289,7 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
     spec = lab.swarm.references(lab.name("api"))["db"]
     assert spec in {lab.name("db_v2"), lab.name("db_v3")}
     leased.settle_on(3)
-    assert "Done." in lab.cli("rotate", "--wait", name)
+    assert "No running task has the former credential." in lab.cli("rotate", "--wait", name)
     eventually(lambda: "retiring" in leased.labels().get(3, {}))
     configuration = load(str(lab.config), {})
     with (

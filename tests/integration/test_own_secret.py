@@ -68,7 +68,7 @@ def test_the_life_of_many_fields_of_one_path(lab):
     for field in ("f0", "f1"):
         patch(field, lab.canary())
         wait(lab, path="key")
-        assert "may be revoked" in wait(lab, "--until", "unused", path="app")
+        assert "test it before you revoke" in wait(lab, "--until", "unused", path="app")
         assert lab.swarm.read(lab.name("api"), field) == [values[field]]
 
     patch("f2", "poison")

@@ -41,7 +41,7 @@ def test_a_value_in_kv(lab):
 
     (lab.folder / "fields.json").write_text('{"user": "shop"}')
     as_user(lab, re.search("`(vault kv patch .*?)`", output)[1])
-    assert "may be revoked" in wait(lab, "db", "--version 3")
+    assert "test it before you revoke" in wait(lab, "db", "--version 3")
     assert json.loads(wait(lab, "db", "--json 2>/dev/null"))["may_revoke"] == ["v1"]
 
     as_user(lab, f"vault kv patch {lab.mount}/db pasword=third")
@@ -73,7 +73,7 @@ def test_a_leaked_user_that_owns_a_table(lab, postgres, database):
         as_user(lab, vault_command(step))
         assert not leased.can_login(leaked)
         eventually(lambda: "ended" in leased.labels().get(1, {"ended": ""}))
-        assert "v1, is no longer needed" in wait(lab, ROTATE_ON_PATH, "--version 2")
+        assert "v1. The new one is untested" in wait(lab, ROTATE_ON_PATH, "--version 2")
 
 
 def test_a_revoked_issuer(lab, pki):

@@ -144,7 +144,7 @@ def test_a_write_that_missed_its_field_after_a_rotation_is_not_confirmed(lab):
     assert lab.swarm.read(lab.name("api"), "key") == [leaked]
     assert "the field `key`" in output
     assert "--version 2" in output
-    assert "v1 may be revoked" in wait(lab, *UNUSED, "--version", "2")
+    assert "test it before you revoke v1" in wait(lab, *UNUSED, "--version", "2")
 
 
 @pytest.mark.delivery

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 
+import psycopg
 import pytest
 from psycopg.sql import SQL, Identifier
 
@@ -49,7 +50,7 @@ def test_a_revocation_that_leaves_the_user(lab, postgres, database, leased_datab
     user, _ = leaked = leased.credential()
     warning = _said(lab, "check", code=0)
 
-    said = _said(lab, "rotate", name, flag, "--wait=ended", code=0)
+    said = _said(lab, "rotate", name, flag, "--wait=ended", code=3)
     assert leased.can_login(leaked)
     assert "no longer valid" not in said
     assert "Vault has revoked" in said
@@ -57,7 +58,9 @@ def test_a_revocation_that_leaves_the_user(lab, postgres, database, leased_datab
     assert "may still log in" in bridge.lines("credential_ended")[0]["message"]
     assert f"lock or drop the user {user}" in said
     assert f"lock or drop the user {user}" in _said(lab, "status", name, code=0)
-    assert f"lock or drop the user {user}" in wait(lab, ROTATE_ON_PATH)
+    waited = wait(lab, ROTATE_ON_PATH, code=3)
+    assert f"lock or drop the user {user}" in waited
+    assert "Do not revoke" not in waited
 
     _alter(postgres, user, "nologin")
     lock = re.search(r"`(ALTER ROLE .*?)`", warning)[1]
@@ -69,6 +72,49 @@ def test_a_revocation_that_leaves_the_user(lab, postgres, database, leased_datab
     assert "may still log in" not in said
     logins = [leased.can_login(each) for each in (leaked, second, leased.credential())]
     assert logins == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    "flag", ["--now", pytest.param("--revoke-first", marks=pytest.mark.acceptance)]
+)
+def test_a_revocation_that_leaves_open_sessions(lab, postgres, database, leased_database, flag):
+    leased, name = leased_database(default_ttl="1h", max_ttl="24h"), lab.name("db")
+    role = f"{database.mount}/roles/app"
+    complete = lab.vault.get(role)["revocation_statements"]
+    lab.vault.put(role, revocation_statements=[])  # Vault's default
+    _start(lab, leased)
+    user, password = leaked = leased.credential()
+    login = {"user": user, "password": password, "dbname": database.name, "autocommit": True}
+
+    with psycopg.connect(host=postgres.host, port=postgres.port, **login) as session:
+        said = _said(lab, "rotate", name, flag, "--wait=ended", code=3)
+        assert not leased.can_login(leaked)
+        session.execute("create table stolen (id int)")
+        assert "no longer valid" not in said
+        postgres.rows(re.search("`(SELECT .*?)`", said)[1])
+        with pytest.raises(psycopg.OperationalError):
+            session.execute("insert into stolen values (1)")
+
+    assert leased.credential()[0] in _said(lab, "rotate", name, flag, code=3)
+    leased.settle_on(3)
+    _said(lab, "rotate", name, "--wait=ended", code=0)  # nothing has leaked
+    lab.vault.put(role, revocation_statements=complete)
+    assert "no longer valid" in _said(lab, "rotate", name, flag, "--wait=ended", code=0)
+
+
+@pytest.mark.parametrize("precheck", [False, pytest.param(True, marks=pytest.mark.acceptance)])
+def test_a_role_that_has_lost_its_login(lab, database, leased_database, precheck):
+    leased, name = leased_database(default_ttl="1h", precheck=precheck), lab.name("db")
+    _start(lab, leased)
+    first = json.loads(lab.cli("rotate", name, "--wait=ended", "--json"))
+    assert (first["done"], first["tested"]) == (True, precheck)
+    assert ("untested" in wait(lab, ROTATE_ON_PATH)) != precheck
+
+    database.role("app", login=False)
+    said = _said(lab, "rotate", name, "--wait=ended", code=5 if precheck else 0)
+    assert leased.can_login(leased.credential()) == precheck
+    assert "Done" not in said
+    assert ("untested" in said) != precheck
 
 
 def _take_vaults_connections(postgres, database):

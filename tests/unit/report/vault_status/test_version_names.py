@@ -138,14 +138,14 @@ ADOPTED = secret_of(1, docker_name="db_v8", labels=RETIRED)
 
 def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
     status = rotated(ADOPTED, secret_of(0, docker_name="db_v7", labels=RETIRED))
-    assert f": v1 (was db_v8 in Docker) and {FORGOTTEN} may be revoked." in last_line(status)
+    assert f"you revoke v1 (was db_v8 in Docker) and {FORGOTTEN}." in last_line(status)
 
 
 def test_the_document_of_an_earlier_release_still_gives_the_number():
     stored = asdict(rotated(ADOPTED))
-    for key in ("freed", "vault_name", "running_name"):
+    for key in ("freed", "vault_name", "running_name", "tested", "kept_users"):
         del stored[key]
-    assert ": v1 may be revoked." in last_line(parse_status_document(SecretStatus, stored))
+    assert "test it before you revoke v1." in last_line(parse_status_document(SecretStatus, stored))
 
 
 def test_a_number_that_vault_has_reused_is_not_offered():

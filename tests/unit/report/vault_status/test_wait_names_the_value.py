@@ -76,7 +76,7 @@ def test_the_former_version_is_named_if_there_is_one(world, number, freed):
     assert values == freed
     assert f"v{number} of {PATH}, written 5s ago" in line
     assert ("nothing may be revoked" in line) == (not freed)
-    assert ("no longer needed" in line) == bool(freed)
+    assert ("test it before you revoke" in line) == bool(freed)
 
 
 def test_a_number_from_before_the_path_was_deleted_is_not_named():
@@ -93,7 +93,7 @@ def test_a_former_credential_without_a_known_name_gets_no_description():
     verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
     goal = WaitGoal(str(PATH), version, version, True, is_request=True, age=5.0)
     (line,) = closing_lines(goal, verdicts)
-    assert line.endswith("The former credential is no longer needed.")
+    assert "No task has the former credential. The new one is untested" in line
 
 
 def test_a_failure_warns_once_against_revoking():
@@ -110,7 +110,7 @@ def test_a_write_that_is_not_recent_is_said_first():
     assert "3d ago" in first
     assert "the value of v2 must stay valid" in first
     assert "revoke" not in first
-    assert "v1 may be revoked" in second
+    assert "before you revoke v1" in second
 
 
 @pytest.mark.parametrize(
