@@ -53,7 +53,7 @@ def _parse_version(
     type=click.Choice(("running", "unused")),
     default="running",
     show_default=True,
-    help="`running`: all tasks have the version. `unused`: and the former value may be revoked.",
+    help="`running`: all tasks have the version. `unused`: and none needs the former value.",
 )
 @click.option(
     "--timeout",
@@ -87,16 +87,17 @@ def wait(
     command finds them, and a short token is renewed if Vault allows it. For a database credential,
     name the path of its `lease.rotate_on`.
 
-    With `--until unused` it names each former version whose value may be revoked. Before you revoke
-    one, pass the number that your write has printed as `--version`.
+    With `--until unused` it names each former version that no task needs, and says if the new one
+    is untested. Before you revoke one, pass the number that your write has printed as `--version`.
 
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
-    time, or nothing mirrors the path. 4: Vault or a bridge is unavailable, the status cannot be
-    read, or the token has expired.
+    time, nothing mirrors the path, or a former database user still has access. 4: Vault or a bridge
+    is unavailable, the status cannot be read, or the token has expired.
     """
     from bridge.cli.wait.environment import open_vault_with_user_token
     from bridge.cli.wait.follow import (
         closing_lines,
+        is_new_value_tested,
         last_revocable_value_texts,
         poll_until_final,
         revocable_values_json,
@@ -138,6 +139,7 @@ def wait(
         outcome = {
             "exit_code": code,
             "may_revoke": last_revocable_value_texts(verdicts),
+            "tested": is_new_value_tested(verdicts),
             "results": results,
         }
         print_json(request | written | outcome | {"freed": revocable_values_json(verdicts)})
