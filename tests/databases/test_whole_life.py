@@ -51,8 +51,10 @@ def _set_up(shop, vault):
         shop.script("setup", code=3 if shop.kind == "postgresql" else 0)
         shop.serve(shop.first_login)
         shop.report()
+    entry = _entry_in(shop.script("setup"))
+    assert ("precheck" in entry) == (shop.kind != "mongodb")
     return Source(
-        entry=_entry_in(shop.script("setup")),
+        entry=entry,
         accepts=lambda files: shop.accepts(_login_in(files)),
         secrets=lambda files: [_login_in(files)[1]],
     )
@@ -132,7 +134,7 @@ def test_a_move_to_another_server_leaves_no_user_on_the_former(lab, shop, stage)
         shop.script("setup", code=3)
         output = shop.script("setup", "--new-address", options="--mount database2")
         entry = _entry_in(output)
-        lab.change(SECRET, database=entry["database"], template=entry["template"])
+        lab.change(SECRET, **{key: entry[key] for key in ("database", "template", "precheck")})
         for name, hcl in lab.json("policy")["policies"].items():
             lab.vault.policy(name, hcl)
         lab.start()

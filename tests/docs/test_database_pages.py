@@ -227,7 +227,10 @@ def test_nothing_is_left_of_the_former_password(quick, clean):
     with closing(Reader(quick, clean, "shop_dsn", "shop")) as reader:
         listed = {"alias: true}": "alias: true, services: {shop_api: {}}}"}
         quick.config.write_text(instead(quick.config.read_text(), listed))
-        reader.follow(script_of(_DYNAMIC, *steps(_DYNAMIC)))
+        stack = "    networks: [vault]\n    # networks: [vault, monitoring]\nnetworks:\n"
+        (quick.folder / "bridge.yml").write_text(stack)  # a bridge in a shell does not read it
+        script = script_of(_DYNAMIC, *steps(_DYNAMIC))
+        reader.follow(instead(script, {"//db:5432": f"//{clean.host}:{clean.port}"}))
         reader.close()
 
         _without_lines(quick.config, "  db_password:")

@@ -370,6 +370,23 @@ report_on_the_server() {
   print_if_any "The login that Vault's users replace:" former_login
 }
 
+has_precheck() { [ "$scheme" != mongodb ]; }  # the bridge has no driver for MongoDB
+
+# The bridge sends a password there, so it verifies the server as Vault does.
+precheck_line() {
+  has_precheck || return 0
+  case $ca in '' | /*) ca_path=$ca ;; *) ca_path=$PWD/$ca ;; esac
+  printf '\n    precheck: {url: "%s", sslmode: %s%s}' "$scheme://@address@/@database@" "$tls" "${ca_path:+, ca_file: \"$ca_path\"}"
+}
+
+precheck_note() {
+  has_precheck || return 0
+  printf '\n%s' "With 'precheck', the bridge logs in with each credential, so it must reach @address@." \
+    "If the database is a swarm service, add its network to the service 'bridge' in bridge.yml:" \
+    "docs/how-to/rotate-database-credentials.md shows how."
+  [ -z "$ca" ] || printf '\n%s' "Give that service the CA too, as a Docker secret whose target is the path of 'ca_file'."
+}
+
 print_next_steps() {
   cat <<TEXT
 
@@ -378,13 +395,13 @@ If the application reaches the database at another address than Vault does, chan
 
   @secret@:
     database: {mount: "$mount", role: "$name"}
-    template: "$scheme://{{ username }}:{{ password | urlencode }}@@address@/@database@$query"
+    template: "$scheme://{{ username }}:{{ password | urlencode }}@@address@/@database@$query"$(precheck_line)
     alias: true
     lease:
       rotate_on: {mount: "@kv_mount@", path: rotate/$name}
       rotate_every: 7d
       grace: 30s
-$(dsn_note)
+$(precheck_note)$(dsn_note)
 Next:
   vault-bridge policy --commands | sh
   vault-bridge deploy
