@@ -19,7 +19,16 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from bridge import __version__
-from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps, yaml_blocks
+from tests.docs.pages import (
+    blocks,
+    commands_and_edits,
+    for_a_test,
+    instead,
+    script_of,
+    sections,
+    steps,
+    yaml_blocks,
+)
 from tests.support.certificates import Authority
 from tests.support.database import Database
 from tests.support.images import docker, import_bridge, import_haproxy
@@ -94,7 +103,21 @@ class Site:
 
     def follow(self, page, *titles):
         """Run sections of a page; by default its numbered steps."""
-        return self.sh(for_a_test(script_of(page, *(titles or steps(page)))))
+        titles = titles or steps(page)
+        if page == DATABASE and steps(page)[2] in titles:
+            self.start_database_service()
+        return self.sh(for_a_test(script_of(page, *titles)))
+
+    def start_database_service(self):
+        """Start `db` on the network `data`, as the page has it; it forwards to PostgreSQL."""
+        outside = PrivateSwarm.ADDRESS, self.postgres.port
+        self.exit_stack.enter_context(closing(Relay(self.nodes.namespace("m1"), *outside)))
+        self.sh(
+            "docker network create --driver overlay data\n"
+            "docker service create --quiet --no-resolve-image --name db --endpoint-mode dnsrr"
+            " --network data --update-monitor 1s --stop-grace-period 0s"
+            f" busybox:local nc -ll -p 5432 -e nc {outside[0]} {outside[1]}"
+        )
 
     def set_up(self, options=""):
         self.init(options)
@@ -287,6 +310,8 @@ class Site:
         self.follow(DATABASE, *steps(DATABASE)[:2])
         self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
         self.add(DATABASE, title)
+        self.start_database_service()
+        self.sh(commands_and_edits(sections(DATABASE)[steps(DATABASE)[2]])[1])
         self.manager.edit("bridge.yaml", "rotate/shop}\n", "rotate/shop}\n      grace: 1s\n")
         self.sh(f"{APPLY}\nvault-bridge sync")
         stack["secrets"] |= yaml.safe_load(yaml_blocks(sections(DATABASE)[title])[1])["secrets"]
@@ -377,6 +402,7 @@ class Site:
         assert self.bridges() == {task["ID"] for task in tasks}  # I5
 
     def uninstall(self):
+        self.sh("docker service ls -q -f name=db | xargs -r docker service rm")
         self.sh(script_of(LEAVE, "2. Uninstall"))
         assert (
             self.sh("docker service ls --format '{{.Name}}'; docker config ls -q") == "shop_api\n"
