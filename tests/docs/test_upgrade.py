@@ -114,7 +114,7 @@ docker service update --no-resolve-image --health-cmd true --health-interval 10s
 
 
 def _image_in(commands: str) -> str:
-    (image,) = set(re.findall(r"vault-swarm-bridge:[\d.]+", commands))
+    (image,) = set(re.findall(r"vault-swarm-bridge:[\w.]+", commands))
     return image
 
 
