@@ -408,7 +408,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
 _HALF_WAY = f"""\
 {_CREATE} --name shop_worker --secret shop_db {IMAGE} sleep 1d
-{_CREATE} --name pair --secret db_password --replicas 2 --update-delay 50m {IMAGE} sleep 1d
+{_CREATE} --name pair --secret db_password --replicas 2 --update-delay 50m --no-healthcheck {IMAGE} sleep 1d
 """
 """An update of `pair` replaces one task, and then waits."""
 
@@ -460,6 +460,7 @@ def test_a_rollout_and_a_lease_go_on_without_a_restart(run_directory, clean, sta
         eventually(lambda: _leases(site)[lease] > end, seconds=300)
         assert not _is_good(site, "db_password_v2")
         assert _all_tasks_of_users(site) == tasks
+        site.sh("vault write database/roles/shop default_ttl=168h")  # or `check` has an error
 
         # The folder is what is deployed, so a further deploy has nothing to change.
         own = site.bridges(), _task_of(site, "bridge_proxy")
