@@ -408,7 +408,8 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
 _HALF_WAY = f"""\
 {_CREATE} --name shop_worker --secret shop_db {IMAGE} sleep 1d
-{_CREATE} --name pair --secret db_password --replicas 2 --update-delay 50m --no-healthcheck {IMAGE} sleep 1d
+{_CREATE} --name pair --secret db_password --replicas 2 --update-delay 50m \\
+  --no-healthcheck {IMAGE} sleep 1d
 """
 """An update of `pair` replaces one task, and then waits."""
 
