@@ -30,6 +30,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.model.stored.audit_head import AuditHead
+from bridge.model.swarm.spec import Swap
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.labels import GOOD, QUARANTINE, REMADE, ROLL, identity_labels
 from bridge.model.versions.names import rotation_name
@@ -180,8 +181,11 @@ def _create(**labels: str) -> Outcome:
 
 
 def _roll(reason: Reason) -> Outcome:
+    swap = Swap(
+        secret="db", to_id="id-db_v2", to_name="db_v2", from_name="db_v1", replaces=frozenset()
+    )
     roll = RollService(
-        service_id="s", service_name="api", template="", swaps=(), reason=reason, why=""
+        service_id="s", service_name="api", template="", swaps=(swap,), reason=reason, why=""
     )
     return Outcome(roll, Result.DONE)
 
