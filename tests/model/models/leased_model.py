@@ -428,7 +428,9 @@ class LeasedModel(Alarms):
         for name, services in LEASED.items():
             newest = view.versions_of("default", name)[0]
             valid = [m for m in view.versions_of("default", name) if self.is_valid(m)]
-            assert valid == [newest], self.plan
+            # I4: until a task has proved the newest, the last one that worked stays valid too.
+            kept = [] if newest.good else [m for m in valid if m.good][:1]
+            assert valid == [newest, *kept], self.plan
             assert newest.good or self.none_runs_on(newest, view), self.plan
             for service in services:
                 held = view.service_by_name[service].secret_ids
