@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 
 
-def on_the_first_version(lab, script, delay=3, action="continue", **container):
+def on_the_first_version(lab, script, delay=3, action="continue", order="start-first", **container):
     """Create a service on v1 that Swarm restarts after a delay, and never rolls back by itself."""
     lab.secret("key", {})
     lab.rotate("key")
     lab.sync()
-    secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": action}
+    secrets, update = [(lab.name("key_v1"), "key")], {"FailureAction": action, "Order": order}
     command, is_timer = ["sh", "-c", script], delay > 60
     fields = {"command": command, "secrets": secrets, "update": update, **container}
     lab.service("api", runs=not is_timer, replicas=1, **fields)

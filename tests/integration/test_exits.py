@@ -37,7 +37,9 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
     (database / "open").touch()
     app = "sleep 2; while [ -e /database/open ]; do sleep 1; done; exit 1"
     mounts = [{"Type": "bind", "Source": str(database), "Target": "/database"}]
-    on_the_first_version(lab, f'trap "exit 0" TERM; ({app}) | tee & wait $!', Mounts=mounts)
+    # With `start-first`, Swarm may replace an exiting task twice, and keep two in its slot.
+    script = f'trap "exit 0" TERM; ({app}) | tee & wait $!'
+    on_the_first_version(lab, script, order="stop-first", Mounts=mounts)
     rollout = {"bake": "3s", "timeout": "1h"}
     lab.settings(rollout=rollout)
     enable(lab, lab.mount)
