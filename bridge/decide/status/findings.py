@@ -18,7 +18,7 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
-from bridge.model.reasons import NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, State
+from bridge.model.reasons import NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.swarm.view import SwarmView
@@ -138,7 +138,12 @@ def _service_findings(row: StatusRow) -> Iterator[StatusFinding]:
     hold = row.target.hold
     for service in row.services:
         finding = top_ranked(service.findings)
-        if finding.state == State.DEGRADED:
+        is_about_version = (
+            finding.rank == Rank.VERSION_FAILED or finding.reason.family == ReasonFamily.FAILED
+        )
+        if finding.state == State.DEGRADED and is_about_version:
+            yield _restate_as_finding_about_secret(finding, Rank.FAILED_ON_SERVICE)
+        elif finding.state == State.DEGRADED:
             yield _restate_as_finding_about_secret(finding, Rank.SERVICE_DEGRADED)
         elif finding.state == State.HELD and hold and hold.waits:
             yield _restate_as_finding_about_secret(finding, Rank.SERVICE_HELD_MEANWHILE)

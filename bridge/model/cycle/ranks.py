@@ -123,6 +123,10 @@ class Rank(IntEnum):
         "the newest version failed on a service that is removed",
         "No service is left to report it.",
     )
+    FAILED_ON_SERVICE = (
+        "a version has failed on a service",
+        "Whoever wrote the version needs this cause, and not another service's problem.",
+    )
     SERVICE_DEGRADED = ("a service is `Degraded`", "A failure now is worse than one to come.")
     EXPIRES = (
         "the credential in use expires before it is replaced",

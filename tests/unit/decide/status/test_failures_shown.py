@@ -2,6 +2,9 @@
 
 import pytest
 
+from bridge.decide.status.advice import advice_steps_for
+from bridge.model.advice.step import Write
+from bridge.model.cycle.findings import failures_of
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.text.times import timestamp
@@ -16,6 +19,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.unit.decide.rollout.placement_scenes import ON_GONE, pending, world_with
 
 LONG_AGO = NOW - 3600
 
@@ -45,3 +49,45 @@ def test_one_crash_in_a_short_task_history_is_reported_for_a_minute(age, state):
     secret = secret_of(1, labels={GOOD: timestamp(LONG_AGO)})
     (db,) = plan_of(desired_of("api"), world_of(document(1), [secret], [api], tasks)).conditions
     assert db.state == state
+
+
+def failed_on_web(neighbour):
+    """Version 2 has crashed ``web``, and no node takes the task of ``neighbour``."""
+    web, other = service_of("web", "db_v1"), service_of(neighbour, "db_v1", constraints=ON_GONE)
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(LONG_AGO), "a task exited with code 3")
+    tasks = [task_of(web, "db_v1"), pending(other, "db_v1")]
+    return world_with({quarantine_label_name(web.id): mark.write()}, [other, web], tasks)
+
+
+@pytest.mark.parametrize("neighbour", ["api", "worker"])
+def test_cause_and_advice_come_from_the_failure_and_not_from_a_neighbour(neighbour):
+    (db,) = plan_of(desired_of(*sorted((neighbour, "web"))), failed_on_web(neighbour)).conditions
+    assert {service.reason for service in db.services} == {
+        Reason.ROLL_FAILED,
+        Reason.CANNOT_BE_SCHEDULED,
+    }
+    assert db.root_reason == Reason.ROLL_FAILED
+    assert "code 3" in db.message
+    assert any(isinstance(step.action, Write) for step in advice_steps_for(db))
+
+
+def test_the_verdict_on_a_service_is_the_first_failure_of_a_version():
+    web, api = service_of("web", "db_v1"), service_of("api", "db_v1")
+    causes = {
+        api.id: QuarantineCause.SERVICE,
+        "id-gone": QuarantineCause.FAILURE,
+        web.id: QuarantineCause.FAILURE,
+        "": QuarantineCause.OPERATOR,
+    }
+    labels = {
+        quarantine_label_name(id_): Quarantine(by, timestamp(NOW), "protocol v2").write()
+        for id_, by in causes.items()
+    }
+    swarm = world_with(labels, [api, web]).swarm
+    failures = failures_of(swarm.versions_of("default", "db")[0], swarm)
+    assert [(each.reason, each.service, each.is_service_removed) for each in failures] == [
+        (Reason.ROLL_FAILED, "web", False),
+        (Reason.ROLL_FAILED, None, True),
+        (Reason.SERVICE_UNHEALTHY, "api", False),
+    ]
+    assert failures[0].sentence("db_v2") == "db_v2 failed on web: protocol v2"
