@@ -62,7 +62,6 @@ from bridge.model.stored.requests import Pause, RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
 
 MAX_FAILED_GENERATIONS = 3
@@ -509,7 +508,7 @@ def _retry_or_hold_after_failure(
     if until <= now:
         return Reason.NEW_GENERATION, f"{version.docker_name} failed, and this is try {tries + 1}"
 
-    name, why = version.secret, cause_of_failure(marks[0].why)
+    name, why = version.secret, marks[0].why
     if (
         spent >= MAX_FAILED_GENERATIONS
         and has_fallback

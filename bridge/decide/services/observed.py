@@ -23,6 +23,7 @@ from bridge.model.cycle.memory import TaskWatch
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
+from bridge.model.text.engine_phrases import describe_task_error
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 
@@ -174,7 +175,7 @@ def _crash_loop_message_and_wake_times(
     loop = history.failure_loop_to_report(context.now)
     if loop is None:
         return "", ()
-    error = loop.latest.error or "no error"
+    error = describe_task_error(loop.latest.error)
     if loop.latest.exited_with_0:
         error = (
             CLEAN_EXIT_MESSAGE
@@ -188,9 +189,9 @@ def _crash_loop_message_and_wake_times(
         until = timestamp(loop.expires_at)
         message = f"its tasks are up again, but count as failing until {until}"
         message += ". They failed repeatedly"
-        return f"{message}; the latest reported: {error}", (loop.expires_at,)
+        return f"{message}, and {error}", (loop.expires_at,)
     wake = (recovered_at, loop.expires_at) if is_up else (loop.expires_at,)
-    return f"its tasks fail again and again; the latest reported: {error}", wake
+    return f"its tasks fail again and again, and {error}", wake
 
 
 def _may_be_a_worker(service: Service, context: Context) -> bool:

@@ -32,11 +32,12 @@ from bridge.model.swarm.task_history import (
     outcome_of,
 )
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.engine_phrases import describe_task_error
 
-_EXITED_WITH_0 = "no error, but it exited with code 0, as a task does when its health check fails"
+_EXITED_WITH_0 = "a task exited with code 0, as it may when its health check fails"
 CLEAN_EXIT_MESSAGE = (
-    f"{_EXITED_WITH_0}; read its log first: a service that exits by design needs `kind: worker` or"
-    " `kind: job`, and any other `kind: server`"
+    f"{_EXITED_WITH_0} (if its log shows that it exits by design, give the service `kind: worker`"
+    " or `kind: job` in `rollout.services`, and otherwise `kind: server`)"
 )
 """The message for a task that exited with 0, with the advice to set ``kind``.
 
@@ -147,11 +148,13 @@ class RolloutProgress:
     @property
     def error_suffix(self) -> str:
         """The latest task error, as a suffix for a message; empty without one."""
-        return f"; a task reported: {self.error}" if self.error else ""
+        return f", and {self.error}" if self.error else ""
 
     @property
     def text_with_error(self) -> str:
         """The progress message, followed by the latest task error."""
+        if self.error and self.others:
+            return f"{self.text}. Meanwhile, {self.error}"
         return self.text + self.error_suffix
 
 
@@ -231,14 +234,16 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
 def latest_task_error(
     tasks: Iterable[Task], wanted: frozenset[str], service: Service | None = None
 ) -> str:
-    """Return the latest error of a task that has all ``wanted`` Docker secrets; else empty.
+    """Describe the latest error of a task that has all ``wanted`` Docker secrets; else empty.
 
     If no such task has an error, but one has exited with 0, the result is a message about that
     exit.
     """
     finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
     latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
-    return (latest.error or clean_exit_message(service)) if latest else ""
+    if latest is None:
+        return ""
+    return describe_task_error(latest.error) if latest.error else clean_exit_message(service)
 
 
 def clean_exit_message(service: Service | None) -> str:

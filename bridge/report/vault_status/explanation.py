@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 
 from bridge.model.reasons import State
-from bridge.model.text.engine_phrases import translate_engine_phrases
 
 ASK_OPERATORS = "ask the swarm's operators to"
 KEEP_FORMER_VALUE = "Do not revoke the former value"
@@ -26,7 +25,6 @@ def summary_with_message(summary: str, message: str, state: str) -> str:
     """Append the bridge's message, a cause or a rollout's progress, to a secret's summary line."""
     if not message:
         return summary
-    message = translate_engine_phrases(message)  # an older bridge may have written it
     if state == State.ROLLING:
         return f"{summary} ({message})"
     outcome, _, cause = message.partition(": ")

@@ -51,7 +51,6 @@ from bridge.model.stored.requests import Pause, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, UpdateState
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import parse_seconds, timestamp
 
 # All in seconds; pairs are the first and the longest delay of a backoff.
@@ -171,9 +170,7 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
     activity = "somebody else's update"
     if by_swarm:
         activity = "Swarm's rollback"
-    message = (
-        f"waiting for {activity} of {service.name} ({service.update}: {service.update_message})"
-    )
+    message = f"waiting for {activity} of {service.name}"
     if overdue:
         return binding.make_hold(Reason.SERVICE_BUSY, message)  # an operator has to act
     return binding.make_hold(
@@ -232,7 +229,7 @@ def _describe_failure_on_other_service(
             name = "a service that was removed"
         else:
             name = "another service"
-        return f"{name}: {cause_of_failure(why)}" if why else name
+        return f"{name}: {why}" if why else name
     return None
 
 

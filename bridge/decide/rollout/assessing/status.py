@@ -427,7 +427,7 @@ def _why_rollout_has_failed(rollout: ServiceRollout, changes: _Changes) -> str:
     service, observed, context = rollout.service, rollout.observed, rollout.context
     progress = observed.progress
     if service.update in PAUSED and not is_paused_without_failure(service, observed):
-        return f"Swarm stopped the update ({service.update_message}){progress.error_suffix}"
+        return progress.error or "Swarm stopped the update"
     if (
         exits := _describe_unexpected_task_exits(rollout)
     ) and not _should_rollout_continue_despite_task_exit(rollout, changes):
@@ -446,7 +446,7 @@ def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
     """Describe how the rollout's tasks have died or exited too early; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
     if watch.died or (watch.crashed_at and rollout.history.has_swarm_stopped_restarting()):
-        return f"a task did not stay up on it{progress.error_suffix}"
+        return progress.error or "a task did not stay up on it"
     if watch.has_unlisted_crash_loop:
         return VANISHING_TASKS_MESSAGE
     if progress.runs.early:

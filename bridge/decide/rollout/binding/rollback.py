@@ -42,7 +42,6 @@ from bridge.model.stored.marks import (
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import cause_of_failure
 
 References = tuple[Mapping[str, Any], ...]
 
@@ -348,7 +347,7 @@ def _failure_elsewhere_to_avoid(
         return None
     for service_id, why in current.quarantines(QuarantineCause.FAILURE).items():
         other = swarm.service_by_id.get(service_id)
-        return f"it failed on {other.name if other else 'another service'}: {cause_of_failure(why)}"
+        return f"it failed on {other.name if other else 'another service'}: {why}"
     return None
 
 

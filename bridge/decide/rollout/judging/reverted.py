@@ -79,9 +79,7 @@ def judge_swarm_rollback(rollout: ServiceRollout) -> None:
     if not changes:
         return
     ids = frozenset(change.version.id for change in changes)
-    why = f"Swarm rolled the service back ({service.update_message})"
-    if error := latest_task_error(tasks, ids, service):
-        why += f"; a task reported: {error}"
+    why = latest_task_error(tasks, ids, service) or "Swarm rolled the service back"
     start_error = start_error_behind_rollback(tasks, ids)
     has_had_runs = any(change.record.run for change in changes)
     is_worker = has_had_runs or service.configured_kind == ServiceKind.WORKER
@@ -147,7 +145,7 @@ def judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
         # Deploys may come too often for Swarm's verdict, or erase it.
         failed_ids = frozenset(change.version.id for change in failed)
         error = latest_task_error(failed_tasks, failed_ids, rollout.service)
-        why = f"its tasks failed between deploys; a task reported: {error}"
+        why = f"its tasks failed between deploys, and {error}"
         judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
 
 

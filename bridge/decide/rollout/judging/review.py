@@ -118,9 +118,9 @@ def _finalise_or_withdraw_verdict(
     )
     if is_refuted and (rollout.history.is_down() or not is_late):
         former = binding.current.docker_name if binding.current else "its former value"
-        why = (
-            f"{mark.why}; the service fails on {former} too{rollout.observed.progress.error_suffix}"
-        )
+        why = f"{mark.why}. The service fails on {former} too"
+        if rollout.observed.progress.error != mark.why:
+            why += rollout.observed.progress.error_suffix
         records.quarantine(
             rollout, version, QuarantineCause.SERVICE, why, undecided=may_be_tried, late=is_late
         )

@@ -329,7 +329,7 @@ def _report_and_quarantine_version(
 ) -> None:
     rollout, why = failure.rollout, failure.why
     if _was_service_unhealthy_before_update(failure, version):
-        why += "; the service was unhealthy before"
+        why += ". The service was already unhealthy"
     rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
     everywhere = rollout.context.rollout.all_go_back and by == QuarantineCause.FAILURE
     existing = version.asides.get("" if everywhere else rollout.service.id)

@@ -39,7 +39,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import cause_of_failure
+from bridge.model.text.engine_phrases import describe_task_error
 
 TIME_FOR_VERDICT = 20.0
 """Seconds after an update starts in which no crash loop is reported, so a verdict comes first."""
@@ -203,7 +203,8 @@ def report_exited_service(rollout: ServiceRollout) -> None:
         steps = (inspect, read_log, replace(declare, then=True), *alternatives, *remedies)
         _report_unhealthy(rollout, message, steps)
     elif failed := rollout.history.latest_crashed_run():
-        _report_unhealthy(rollout, f"its latest run has failed; a task reported: {failed.error}")
+        error = describe_task_error(failed.error)
+        _report_unhealthy(rollout, f"its latest run has failed: {error}")
 
 
 def report_job_scaled_to_zero(rollout: ServiceRollout) -> None:
@@ -366,7 +367,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         reason=Reason.SERVICE_UNHEALTHY if is_undecided else REASON_BY_QUARANTINE_CAUSE[mark.by],
         message=message,
         is_named=has_failed_here,
-        error=cause_of_failure(mark.why) if has_recovered and not is_undecided else "",
+        error=mark.why if has_recovered and not is_undecided else "",
         steps=steps,
     )
     rollout.add_finding(finding)
@@ -457,7 +458,7 @@ def _describe_failed_version(
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
     on_service = f" on {service.name}" if service.id in failed.asides else ""
-    text = f"{failed.name} failed{on_service}: {cause_of_failure(why)}"
+    text = f"{failed.name} failed{on_service}: {why}"
     if not text.endswith("."):
         text += "."
     if current == failed:

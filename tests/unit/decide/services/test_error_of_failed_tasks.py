@@ -15,7 +15,7 @@ def test_latest_error_is_reported_even_if_later_tasks_exited_without_one() -> No
     early = task_of(API, "db_v2", error="exit 1", seen=1.0, state="failed")
     late = task_of(API, "db_v2", error="exit 2", seen=2.0, state="failed")
     done = task_of(API, "db_v2", seen=3.0, state="complete")
-    assert latest_task_error([late, early, done], API.secret_ids) == "exit 2"
+    assert latest_task_error([late, early, done], API.secret_ids) == "a task reported: exit 2"
 
 
 def test_a_failed_health_check_leaves_no_error() -> None:

@@ -159,7 +159,7 @@ def test_failure_on_an_operator_s_rollback_target_is_reported() -> None:
     plan = plan_for(db, versions("key", GOOD), "db_v1", "key_v1", **DIED)
     condition = plan.conditions[0]
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
-    assert "Swarm stopped the update (died)" in condition.message
+    assert "Swarm stopped the update" in condition.message
     assert "have db_v2 again: `vault-bridge resume db`" in shown(plan)
     assert plan.finished
 

@@ -31,7 +31,7 @@ def test_crash_loop_is_reported_even_while_the_tasks_run() -> None:
     plan, _ = after(desired_of("api"), world, 0, 9)
     (condition,) = plan.conditions
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.SERVICE_UNHEALTHY)
-    assert condition.message == ("api: its tasks fail again and again; the latest reported: exit 4")
+    assert condition.message == "api: its tasks fail again and again, and a task reported: exit 4"
     assert plan.wake_at == NOW + 30
     assert not plan.chains
     steady = plan_of(desired_of("api"), world, now=NOW + 30)
