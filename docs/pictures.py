@@ -87,7 +87,7 @@ def _sync(console: Console) -> None:
 
 
 def _status(console: Console) -> None:
-    error = "a task reported: task: non-zero exit (1)"
+    error = "a task exited with code 1"
     mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene = Scene()
     scene.kv("session_key", "shop_api", current=4, age=12 * DAY)

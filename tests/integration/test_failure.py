@@ -82,7 +82,7 @@ def test_poisoned_version_is_rolled_back_and_not_retried(
     assert (status["state"], status["reason"]) == ("Degraded", "RollFailed")
     assert status["running_version"] == 1
     assert "a task exited with code 3" in status["message"]
-    assert "task: non-zero exit (3)" in lab.cli("status", lab.name("pw"), code=5)
+    assert "a task exited with code 3" in lab.cli("status", lab.name("pw"), code=5)
     for name, case in zip(names, cases, strict=True):
         former = {"pw": lab.name("pw_v1")}
         assert lab.swarm.references(lab.name(name)) == former, (name, case, output)
@@ -206,7 +206,6 @@ def test_tasks_that_die_during_the_bake_are_rolled_back(lab: Lab) -> None:
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.cli("sync", code=5)
     assert "a task exited with code" in lab.status(code=5)["pw"]["message"]
-    assert "did not stay up" in lab.cli("status", lab.name("pw"), code=5)  # in its mark
     eventually(lambda: lab.swarm.read(lab.name("api"), "pw") == [good])
 
 

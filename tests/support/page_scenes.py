@@ -368,7 +368,7 @@ def rolling() -> Scene:
 def failed() -> Scene:
     """Return secrets of which some failed, are held, or are paused."""
     scene = rolling()
-    error = "Swarm rolled the service back; a task reported: task: non-zero exit (1)"
+    error = "a task exited with code 1"
     mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 9 * MINUTE), error)
     scene.kv(
         "report_db_password",

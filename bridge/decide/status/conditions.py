@@ -20,7 +20,6 @@ from bridge.decide.status.causes import (
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.lost_tasks import outdated_tasks_on_down_nodes, with_lost_task_warning
-from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.services import service_condition
 from bridge.decide.status.status_row import StatusRow
 from bridge.decide.versions.overdue import oldest_running_content_date, oldest_running_version
@@ -34,7 +33,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import working_identities
-from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.model.versions.version_name import VersionName
@@ -72,11 +70,9 @@ def build_condition(
         name=name,
         state=shown.state,
         reason=reason,
-        message=translate_engine_phrases(message) if message else "",
+        message=message,
         cause=root_cause_of(row, findings, context),
-        outranked=tuple(
-            map(with_plain_message, outranked_findings(findings.secret_findings, shown))
-        ),
+        outranked=tuple(outranked_findings(findings.secret_findings, shown)),
         services=services,
         kind=target.secret.kind if target else "",
         vault_version=row.vault_version,

@@ -16,13 +16,12 @@ from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import StatusFinding, top_ranked
+from bridge.model.cycle.findings import StatusFinding, failure_of, top_ranked
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import cause_of_failure
 
 _RANKS_OF_NON_BLOCKING_HOLDS = {
     Reason.RELEASE_ROLLED_BACK: (Rank.RELEASE_LOST, Rank.SERVICE_LOST_RELEASE),
@@ -214,17 +213,17 @@ def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> Statu
     newest = target.mirrors[0] if target.mirrors else None
     if newest is None or newest.rolled_back:
         return None
-    why = swarm.failure_on_removed_service(newest)
-    if why is None:
-        return None
-    message = f"{newest.docker_name} failed on a service that was removed since: "
-    return StatusFinding(
-        rank=Rank.FAILED_ON_REMOVED,
-        secret=target.secret.name,
-        state=State.DEGRADED,
-        reason=Reason.ROLL_FAILED,
-        message=message + cause_of_failure(why),
-    )
+    for service_id in newest.failed_service_ids:
+        failure = failure_of(newest, service_id, swarm)
+        if failure.is_service_removed:
+            return StatusFinding(
+                rank=Rank.FAILED_ON_REMOVED,
+                secret=target.secret.name,
+                state=State.DEGRADED,
+                reason=Reason.ROLL_FAILED,
+                message=failure.sentence(),
+            )
+    return None
 
 
 def _unconfigured_secret_hold(name: str, context: Context) -> Hold:

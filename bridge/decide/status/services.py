@@ -7,7 +7,6 @@ from functools import lru_cache
 
 from bridge.decide.rollout.judging.records import last_rollout_event_at
 from bridge.decide.status.lost_tasks import with_lost_task_warning
-from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.status_row import ServiceOfSecret
 from bridge.model.cycle.conditions import ServiceCondition, ServiceFailure
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
@@ -16,7 +15,6 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.versions.version_name import VersionName
 
 
@@ -42,7 +40,7 @@ def service_condition(
         version=service_row.version,
         state=shown.state,
         reason=reason,
-        message=translate_engine_phrases(message) if message else "",
+        message=message,
         tasks=_shown_task_counts(service_row, shown, service, versions, swarm) if service else None,
         changed=last_rollout_event_at(service, versions) if service else None,
         asked_by=service_row.asked_by,
@@ -50,7 +48,7 @@ def service_condition(
         is_named=shown.is_named,
         error=shown.error,
         steps=shown.steps,
-        outranked=tuple(map(with_plain_message, outranked_findings(service_row.findings, shown))),
+        outranked=tuple(outranked_findings(service_row.findings, shown)),
         hidden_failure=_failure_not_shown_in_status(service_row, shown, status),
         version_name=_name_of_version_in_spec(service_row, service, versions) if service else None,
     )
@@ -93,7 +91,7 @@ def _failure_not_shown_in_status(
         return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
     for finding in outranked_findings(service_row.findings, shown):
         if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
-            return ServiceFailure(finding.reason, translate_engine_phrases(finding.message))
+            return ServiceFailure(finding.reason, finding.message)
     return None
 
 

@@ -18,7 +18,6 @@ from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.status.conditions import build_condition
 from bridge.decide.status.findings import SecretFindings, findings_of
 from bridge.decide.status.other_findings import non_rollout_findings
-from bridge.decide.status.plain_messages import with_plain_message
 from bridge.decide.status.refusals import (
     holds_for_stored_revocation_failures,
     refused_writes_to_store,
@@ -103,7 +102,7 @@ def assemble_plan(
     moving = services.moving or _is_work_in_progress(wanted, conditions, context)
     return Plan(
         chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
-        holds=tuple(map(with_plain_message, holds)),
+        holds=tuple(holds),
         conditions=tuple(conditions),
         notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
         wake_at=_next_wakeup(decision, ages.values(), context),

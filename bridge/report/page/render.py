@@ -13,7 +13,6 @@ from urllib.parse import quote
 from jinja2 import Environment, FunctionLoader, StrictUndefined, Template
 from markupsafe import Markup, escape
 
-from bridge.model.text.engine_phrases import translate_engine_phrases
 from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
@@ -109,7 +108,6 @@ def _template() -> Template:
         "iso": timestamp,
         "needs_lookup": has_no_plain_phrase,
         "other_limits": max_ttl_and_custody_expiries,
-        "plain": translate_engine_phrases,
         "plain_reason": reason_in_plain_words,
         "plain_state": state_in_plain_words,
         "service_look": service_symbol,

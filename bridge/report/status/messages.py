@@ -236,22 +236,6 @@ def _messages_of_condition(condition: Condition) -> Iterator[_Message]:
     ).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
-    hidden = (
-        ((_without_repeated_sentences(failure.message, s.message), failure.reason), s.name)
-        for s in condition.services
-        if (failure := s.hidden_failure)
-    )
-    for (text, why), names in group_by_key(hidden).items():
-        yield _Message(condition, names, text, why, State.DEGRADED)
-
-
-def _without_repeated_sentences(text: str, shown: str) -> str:
-    """Remove from ``text`` the sentences that are also in ``shown``.
-
-    The first sentence of ``text`` is always kept.
-    """
-    first, *further = text.split(". ")
-    shown_sentences = shown.removesuffix(".").split(". ")
-    return ". ".join(
-        [first, *(each for each in further if each.removesuffix(".") not in shown_sentences)]
-    )
+    hidden = ((s.hidden_failure, s.name) for s in condition.services if s.hidden_failure)
+    for failure, names in group_by_key(hidden).items():
+        yield _Message(condition, names, failure.message, failure.reason, State.DEGRADED)

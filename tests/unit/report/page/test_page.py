@@ -317,7 +317,7 @@ def test_details_show_remedy_writer_and_marks() -> None:
     assert re.fullmatch(r"report_db_password@5-[a-z2-7]{4}", newest.id)
     (mark,) = row.details.marks
     assert mark.what == "v5 on report_worker set aside: it failed"
-    assert "non-zero exit (1)" in mark.why
+    assert "exited with code 1" in mark.why
     paused = rows(view_of(page_scenes.failed()))["legacy_ftp_password"].details
     assert paused
     assert [(m.what, m.at, m.why) for m in paused.marks] == [

@@ -25,16 +25,12 @@ from tests.support.builders import (
     world_of,
 )
 
-ERROR = "task: non-zero exit (137): dockerexec: unhealthy container"
-WHY = (
-    "Swarm rolled the service back (update rolled back due to failure or early termination of task"
-    f" mo9y); a task reported: {ERROR}"
-)
+WHY = "its health check failed (exit 137)"
 WEB = service_of("web", "db_v1")
 
 
-def after_failure(tasks=None, marked="id-web"):
-    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 60), WHY).write()
+def after_failure(tasks=None, marked="id-web", why=WHY):
+    mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW - 60), why).write()
     secrets = [secret_of(1), secret_of(2, labels={quarantine_label_name(marked): mark})]
     world = world_of(document(2), secrets, [WEB], tasks)
     (condition,) = plan_of(desired_of("web"), world).conditions
@@ -61,6 +57,11 @@ def test_a_failure_reads_as_outcome_cause_and_next_step():
 def test_a_service_is_called_back_only_once_it_is(scene, ending):
     condition, _ = after_failure(**scene)
     assert condition.message.endswith(ending)
+
+
+def test_the_label_of_an_earlier_release_is_quoted_as_it_is():
+    why = "Swarm rolled the service back (rollback completed); a task reported: protocol v1"
+    assert why in after_failure(why=why)[0].message
 
 
 def test_status_of_one_secret_has_the_engines_text():
