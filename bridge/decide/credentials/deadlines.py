@@ -94,13 +94,13 @@ def credential_deadlines(
     """
     if not generations:
         return []
-    prospects = _ReplacementForecast(generations, decided, context)
+    forecast = _ReplacementForecast(generations, decided, context)
     deadlines = []
     for generation in (g for of_secret in generations.values() for g in of_secret):
         for service in _services_with_credential(generation.mirror, context):
             lifetime = lifetime_of(generation, context)
-            is_leaving = prospects.is_being_replaced(generation.mirror, service)
-            obstacle = None if is_leaving else prospects.obstacle(generation, lifetime, service)
+            is_leaving = forecast.is_being_replaced(generation.mirror, service)
+            obstacle = None if is_leaving else forecast.obstacle(generation, lifetime, service)
             deadline = CredentialDeadline(
                 generation=generation,
                 service=service.name if service else "",
@@ -210,13 +210,9 @@ class _ReplacementForecast:
             or self._held.get((name, holder))
             or self._obstacle_to_next_replacement(name)
         )
-        if obstacle:
+        if obstacle or self._can_expect_newer_credential(name, service, generation, lifetime):
             return obstacle
-        return (
-            None
-            if self._can_expect_newer_credential(name, service, generation, lifetime)
-            else OBSTACLE_NO_SUCCESSOR
-        )
+        return OBSTACLE_NO_SUCCESSOR
 
     def _name_of_secret_that_replaces_version(
         self, version: SecretVersion, service: Service | None
@@ -290,7 +286,6 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
             if service is None or removed.isdisjoint(service.secret_ids):
                 continue
             own = {version.id for version in swarm.versions_of(context.instance, secret.name)}
-            named, former = secret.content.by_file, secret.former_names
             files = service_files_of(
                 service,
                 secret.name,
@@ -298,8 +293,8 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
                 own,
                 swarm,
                 removed,
-                named=named,
-                former_names=former,
+                named=secret.content.by_file,
+                former_names=secret.former_names,
                 owners=context.hand_made_name_owners,
             )
             for reference in files.references:

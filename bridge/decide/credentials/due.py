@@ -156,16 +156,6 @@ def _schedule_ignoring_aliases(
     return RotationSchedule(at, is_open, forced_at, why, by_expiry=why == expiry_reason)
 
 
-def is_retry_requested_in_vault(
-    target: SecretTarget, newest: SecretVersion, due: RotationSchedule, vault: VaultView
-) -> bool:
-    """Return whether a write to ``rotate_on`` requests a new credential after a failed one.
-
-    The request does not count while a rotation is unfinished.
-    """
-    return not due.open and pending_rotate_on_request(target, newest, vault) is not None
-
-
 def pending_rotate_on_request(
     target: SecretTarget, newest: SecretVersion, vault: VaultView
 ) -> RotationRequest | None:
@@ -193,9 +183,8 @@ def unanswered_rotation_request(
         return None
     kv_version = document.versions[document.current]
     answered = newest.requested is not None and newest.requested.created == kv_version.created
-    if answered or parse_nanoseconds(
-        kv_version.created
-    ) / 1e9 <= _time_after_which_rotate_on_writes_count(newest):
+    written_at = parse_nanoseconds(kv_version.created) / 1e9
+    if answered or written_at <= _time_after_which_rotate_on_writes_count(newest):
         return None
     return RotationRequest(str(path), document.current, kv_version.created, kv_version.created_by)
 
@@ -357,10 +346,8 @@ def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleR
     Services alternate between two static roles. The result is None unless Vault rotates the other
     one no later than this generation's password expires.
     """
-    document, leased = (
-        context.vault.paths.get(generation.mirror.identity.source),
-        generation.mirror.leased,
-    )
+    document = context.vault.paths.get(generation.mirror.identity.source)
+    leased = generation.mirror.leased
     if not (isinstance(document, StaticDocument) and leased and generation.hard_end):
         return None
     for name, role in document.roles.items():

@@ -29,6 +29,7 @@ from bridge.decide.credentials.split import holds_for_fields_split_across_secret
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
+    expires_soon,
     forced_rotation_time,
     generation_of,
 )
@@ -187,7 +188,7 @@ def plan_lease_actions(
     leased = {name: of_secret for name, of_secret in with_lease if of_secret}
     # Nothing replaces the expired lease of a removed entry, so it would count for ever.
     frozen = frozen or _are_many_leases_missing(
-        leased[name] for name in leased.keys() & by_name.keys()
+        [leased[name] for name in leased.keys() & by_name.keys()]
     )
     conditions: dict[str, tuple[LeaseCondition, ...]] = {}
     decisions: list[Decision] = []
@@ -266,18 +267,14 @@ def _with_one_ended_label_per_credential(decision: Decision, swarm: SwarmView) -
     return replace(decision, chains=tuple(chains))
 
 
-def _are_many_leases_missing(generations: Iterable[Sequence[Generation]]) -> bool:
+def _are_many_leases_missing(generations: Sequence[Sequence[Generation]]) -> bool:
     """Return whether so many leases are missing that Vault seems to be restored or empty."""
-    secrets = 0
     missing = 0
     for of_secret in generations:
-        if not of_secret:
-            continue
-        secrets += 1
         newest = next((g for g in of_secret if g.stage != GenerationStage.RETIRING), None)
         if newest and newest.stage in (GenerationStage.VANISHED, GenerationStage.DOUBTFUL):
             missing += 1
-    return missing >= MANY_MISSING_THRESHOLD and missing * 2 >= secrets
+    return missing >= MANY_MISSING_THRESHOLD and missing * 2 >= len(generations)
 
 
 def _reasons_to_replace_urgently(
@@ -290,10 +287,7 @@ def _reasons_to_replace_urgently(
     """
     urgent: dict[str, str] = {}
     for generation in generations:
-        version, forced_at = (
-            generation.mirror,
-            forced_rotation_time(generation, context.rollout.timeout),
-        )
+        version = generation.mirror
         if generation.stage in (
             GenerationStage.VANISHED,
             GenerationStage.RETIRING,
@@ -301,7 +295,7 @@ def _reasons_to_replace_urgently(
         ):
             state = invalidity_text(generation, context)
             urgent[version.id] = f"the credential of {version.docker_name} {state}"
-        elif forced_at is not None and context.now >= forced_at and generation.hard_end is not None:
+        elif expires_soon(generation, context) and generation.hard_end is not None:
             when = timestamp(generation.hard_end)
             urgent[version.id] = f"the credential of {version.docker_name} expires at {when}"
     return urgent

@@ -28,7 +28,7 @@ from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
     did_missing_credential_expire,
-    forced_rotation_time,
+    expires_soon,
 )
 from bridge.decide.credentials.unconfirmed_users import label_of_inherited_users
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
@@ -37,13 +37,12 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased
-from bridge.model.stored.requests import RequestCommand, RotationRequest, requested_by_label
+from bridge.model.stored.requests import RequestCommand, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.user_location import user_location_label
 from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import (
     NEVER_ROTATED,
-    Document,
     IssuerDocument,
     KvDocument,
     StaticDocument,
@@ -62,9 +61,9 @@ def recent_credential_loss_times(version: SecretVersion, context: Context) -> li
     seconds are returned.
     """
     times = version.leased.vanished if version.leased else ()
-    since = context.memory.event_time
+    event_time = context.memory.event_time
     after = context.now - LOSS_COUNT_WINDOW
-    return [at for at in times if since(version.id, parse_seconds(at), context.now) > after]
+    return [at for at in times if event_time(version.id, parse_seconds(at), context.now) > after]
 
 
 def is_credential_loss_unrecorded(
@@ -99,10 +98,12 @@ def action_to_issue_credential(
     newest = generations[0].mirror if generations else None
     number, docker_name = _next_free_version_number_and_name(target, context)
     of_source = [g for g in generations if g.mirror.identity.source == secret.source]
+    # Vault would hand out a lost password again, so its role needs a rotation.
+    vanished = bool(generations) and generations[0].stage == GenerationStage.VANISHED
     role, rotate = secret.source.next_role(
         newest.leased if newest else None,
         _credential_in_use(of_source, context),
-        vanished=bool(generations) and _was_credential_invalidated_in_vault(generations[0]),
+        vanished=vanished and not generations[0].dead,
     )
     document = context.vault.paths.get(secret.source)
     if newest is None and isinstance(document, StaticDocument):
@@ -112,16 +113,17 @@ def action_to_issue_credential(
         **_labels_counting_past_failures(generations, reason, context),
         **label_of_inherited_users(target.all_versions),
     }
-    requester_labels, position = _labels_for_fulfilled_requests(
+    requester_labels, requests_after_label = _labels_for_fulfilled_requests(
         target, newest, role, context, rotate=rotate
     )
+    issuer = f"{document.issuer} {document.expires}" if isinstance(document, IssuerDocument) else ""
     return MintGeneration(
         secret=secret.name,
         source=secret.source,
         version=number,
         content=secret.content,
         docker_name=docker_name,
-        labels=labels | user_location_label(document) | position | requester_labels,
+        labels=labels | user_location_label(document) | requests_after_label | requester_labels,
         reason=reason,
         why=why,
         role=role,
@@ -131,7 +133,7 @@ def action_to_issue_credential(
         and not any(
             is_usable_and_not_expiring_soon(generation, context) for generation in generations
         ),
-        issuer=_issuer_fingerprint(document),
+        issuer=issuer,
         request=" ".join(requester_labels.values()),
     )
 
@@ -155,21 +157,22 @@ def _labels_for_fulfilled_requests(
     """
     vault_request = pending_rotate_on_request(target, newest, context.vault) if newest else None
     in_vault = vault_request.label if vault_request else {}
-    by_operator = _rotate_request_label(target, context)
+    # The next generation answers an operator's `rotate`, even if it is issued for another reason.
+    by_operator: dict[str, str] = {}
+    request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
+    if request and not any(version.was_issued_after(request) for version in target.mirrors):
+        by_operator = requested_by_label(request, RequestCommand.ROTATE)
     document = context.vault.paths.get(target.secret.source)
     if not isinstance(document, StaticDocument):
         return by_operator | in_vault, {}
     if not rotate:
         by_operator = {}  # no clock that Vault shares shows which came first
-        if _is_password_older_than_request(role, document, vault_request):
-            return {}, {REQUESTS_AFTER: timestamp(0)}
+        if vault_request and role in document.roles:
+            rotated_at = parse_nanoseconds(document.roles[role].rotated)
+            if rotated_at < parse_nanoseconds(vault_request.created):
+                return {}, {REQUESTS_AFTER: timestamp(0)}
     written = _time_of_last_write_to_rotate_on(target, context)
     return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
-
-
-def _was_credential_invalidated_in_vault(generation: Generation) -> bool:
-    # Vault would hand out a dead password again, so its role needs a rotation.
-    return generation.stage == GenerationStage.VANISHED and not generation.dead
 
 
 def _next_free_version_number_and_name(target: SecretTarget, context: Context) -> tuple[int, str]:
@@ -185,10 +188,6 @@ def _next_free_version_number_and_name(target: SecretTarget, context: Context) -
     ):
         number += 1
     return number, f"{secret.first_file_base_name}_v{number}"
-
-
-def _issuer_fingerprint(document: Document | Unreadable | None) -> str:
-    return f"{document.issuer} {document.expires}" if isinstance(document, IssuerDocument) else ""
 
 
 def _choose_first_static_role(first: str, document: StaticDocument) -> tuple[str, bool]:
@@ -267,27 +266,6 @@ def _time_of_last_write_to_rotate_on(target: SecretTarget, context: Context) -> 
     return None
 
 
-def _is_password_older_than_request(
-    role: str, document: Document | Unreadable | None, request: RotationRequest | None
-) -> bool:
-    """Return whether a static role's password is older than a write to the ``rotate_on`` path."""
-    if request is None or not isinstance(document, StaticDocument) or role not in document.roles:
-        return False
-    return parse_nanoseconds(document.roles[role].rotated) < parse_nanoseconds(request.created)
-
-
-def _rotate_request_label(target: SecretTarget, context: Context) -> dict[str, str]:
-    """Return the label that marks the next generation as the answer to an operator's `rotate`.
-
-    The label is set even if the generation is issued for another reason. The result is empty if no
-    such request is waiting to be fulfilled.
-    """
-    request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
-    if request is None or any(version.was_issued_after(request) for version in target.mirrors):
-        return {}
-    return requested_by_label(request, RequestCommand.ROTATE)
-
-
 def is_usable_and_not_expiring_soon(generation: Generation, context: Context) -> bool:
     """Return whether a generation is valid, has not failed, and is not about to expire.
 
@@ -295,8 +273,7 @@ def is_usable_and_not_expiring_soon(generation: Generation, context: Context) ->
     """
     if not generation.live or has_generation_failed(generation.mirror):
         return False
-    forced = forced_rotation_time(generation, context.rollout.timeout)
-    return forced is None or context.now < forced
+    return not expires_soon(generation, context)
 
 
 def _labels_counting_past_failures(

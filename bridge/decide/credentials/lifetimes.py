@@ -159,9 +159,8 @@ def last_known_credential_lifetimes(context: Context) -> dict[str, Life]:
     for version in context.own_versions:
         if version.leased is None or version.leased.ended:
             continue
-        if life := _lifetime_reported_by_vault(version, context) or context.memory.lives.get(
-            version.id
-        ):
+        life = _lifetime_reported_by_vault(version, context) or context.memory.lives.get(version.id)
+        if life:
             lives[version.id] = life
     return lives
 

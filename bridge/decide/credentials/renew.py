@@ -180,8 +180,8 @@ def _next_step_for_left_user(
     generation: Generation, newest: Generation, context: Context
 ) -> NextStep | None:
     """Return the step for a user that is known or suspected to outlive its lease; else None."""
-    known = next_step_for_undropped_db_user(generation, context)
-    return known or next_step_to_note_unconfirmed_user(generation, newest.mirror, context)
+    undropped = next_step_for_undropped_db_user(generation, context)
+    return undropped or next_step_to_note_unconfirmed_user(generation, newest.mirror, context)
 
 
 def _next_step_for_valid_generation(
@@ -398,10 +398,8 @@ def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
         hold = Hold(secret=version.secret, reason=Reason.FOREIGN_LEASE, message=message)
         return Decision(holds=(hold,))
     if custody and custody.period:
-        retry_pause, why = (
-            _max_seconds_between_renewal_attempts(custody, now),
-            "the token is due for renewal",
-        )
+        retry_pause = _max_seconds_between_renewal_attempts(custody, now)
+        why = "the token is due for renewal"
         renew = lease_action(
             version, CredentialStep.RENEW_CUSTODY, Reason.LEASE_KEPT, why, patience=retry_pause
         )
@@ -415,11 +413,11 @@ def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | Non
     renew_at: float | None = None
     decision = EMPTY_DECISION
     renewable = lease and lease.renewable and version.identity.source.has_lease
-    if (
-        lease
-        and renewable
-        and (generation.trouble or not _is_at_max_ttl(lease, generation.longest))
-    ):
+    # A renewal cannot extend a lease beyond its role's `max_ttl`, and might shorten it. A short TTL
+    # from the last renewal does not prove that limit: somebody may have raised `max_ttl` since.
+    limit = generation.longest
+    at_max_ttl = lease and limit is not None and lease.ends >= limit - MIN_RENEWAL_INTERVAL
+    if lease and renewable and (generation.trouble or not at_max_ttl):
         renew_at = _next_renewal_time(version, lease)
         if generation.renewals_in_doubt_since is not None:
             renew_at = min(renew_at, generation.renewals_in_doubt_since + _TTL_ROUNDING_MARGIN)
@@ -444,16 +442,6 @@ def _renewal_if_due(renewal: TendGeneration, at: float, now: float) -> Decision:
 def _max_seconds_between_renewal_attempts(life: Life, now: float) -> float:
     """Return the longest pause between two attempts to renew a lease or token."""
     return max(1.0, (life.ends - now) / 8)
-
-
-def _is_at_max_ttl(lease: Life, longest: float | None) -> bool:
-    """Return whether a lease has already been extended as far as its role's ``max_ttl`` allows.
-
-    ``longest`` is the time at which ``max_ttl`` runs out; None if unknown. A renewal could not
-    extend such a lease, and might shorten it. A short TTL from the last renewal does not prove that
-    the limit is reached, because somebody may have raised ``max_ttl`` since.
-    """
-    return longest is not None and lease.ends >= longest - MIN_RENEWAL_INTERVAL
 
 
 def _next_renewal_time(version: SecretVersion, life: Life) -> float:

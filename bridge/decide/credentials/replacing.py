@@ -10,7 +10,7 @@ coming expiry of the credential in use overrides that wait.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 from typing import Literal
@@ -22,7 +22,6 @@ from bridge.decide.credentials.due import (
     RotationSchedule,
     hold_for_last_working_role,
     idle_role_rotation_of,
-    is_retry_requested_in_vault,
     pending_rotate_on_request,
     rotation_schedule_of,
 )
@@ -33,6 +32,7 @@ from bridge.decide.credentials.issue import (
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
+    expires_soon,
     forced_rotation_time,
     why_credential_was_lost,
 )
@@ -94,8 +94,6 @@ def with_new_credential_or_hold(
     target: SecretTarget,
     generations: Sequence[Generation],
     context: Context,
-    *,
-    in_turn: bool = False,
 ) -> SecretTarget:
     """Decide whether a secret gets a new credential now.
 
@@ -105,35 +103,24 @@ def with_new_credential_or_hold(
     Args:
         generations: The secret's generations, newest first. The first comes from its configured
             source.
-        in_turn: Ignored. A secret never waits for another one, since a problem with one secret must
-            not hold up the rest (I8).
     """
-    del in_turn
-    if _is_newest_still_candidate(target, generations, context):
-        target = replace(target, is_rotation_unfinished=True)
+    if generations and _may_services_use_generation(generations[0]):
+        newest = generations[0].mirror
+        is_on_trial = not (newest.is_rollout_complete or newest.quarantined)
+        if is_on_trial and rotation_schedule_of(target, generations, context).open:
+            target = replace(target, is_rotation_unfinished=True)
     if target.hold:
         return target
     if any(g.stage in (GenerationStage.UNKNOWN, GenerationStage.DOUBTFUL) for g in generations):
         # Nothing is issued until Vault has confirmed the state of every generation.
         return replace(target, hold=next(iter(target.unproven.values()), None))
-    answer = _decide_whether_to_issue(target, generations, context)
-    if answer is None:
+    decision = _decide_whether_to_issue(target, generations, context)
+    if decision is None:
         return target
-    if isinstance(answer, Hold):
-        return replace(target, hold=answer)
-    reason, why = answer
+    if isinstance(decision, Hold):
+        return replace(target, hold=decision)
+    reason, why = decision
     return _with_new_generation(target, generations, reason, why, context)
-
-
-def _is_newest_still_candidate(
-    target: SecretTarget, generations: Sequence[Generation], context: Context
-) -> bool:
-    if not generations or not _may_services_use_generation(generations[0]):
-        return False
-    newest = generations[0].mirror
-    if newest.is_rollout_complete or newest.quarantined:
-        return False
-    return rotation_schedule_of(target, generations, context).open
 
 
 def _decide_whether_to_issue(
@@ -213,10 +200,8 @@ def _may_have_leaked_and_proof_is_overdue(newest: SecretVersion, context: Contex
     - The generation is older than ``rollout.timeout``, and is not yet good.
     - One of its services needs longer than that timeout for its bake and proof.
     """
-    request, settings = (
-        context.swarm.pending_request(RequestCommand.ROTATE, newest.secret),
-        context.rollout,
-    )
+    request = context.swarm.pending_request(RequestCommand.ROTATE, newest.secret)
+    settings = context.rollout
     if newest.is_rollout_complete or request is None or not request.at_once:
         return False
     users = context.swarm.services_by_secret.get(newest.id, ())
@@ -347,10 +332,14 @@ def with_rotations_batched(
         secret = target.secret
         if not secret.leased or target.create or target.hold:
             continue
-        if any(mapping.service in updated_services for mapping in secret.services):
-            targets[index] = _with_rotation_now_if_due_soon(
-                target, generations[secret.name], context
-            )
+        shares_update = any(mapping.service in updated_services for mapping in secret.services)
+        if not shares_update or pause_of(context.swarm.pauses, secret.name):
+            continue
+        own = generations[secret.name]
+        due = rotation_schedule_of(target, own, context)
+        if not due.open and due.is_due(context.now + context.rollout.timeout):
+            why = f"{due.why}; one of its services is updated now anyway"
+            targets[index] = _with_new_generation(target, own, Reason.ROTATION_DUE, why, context)
     return targets
 
 
@@ -369,10 +358,13 @@ def with_lost_credentials_replaced_together(
     The result is ``targets``, with the added actions.
     """
     targets = list(targets)
-    locked_out = {
-        name: _ids_of_services_with_invalid_credential(own, context.swarm)
-        for name, own in generations.items()
-    }
+    # The ids of the services whose spec has a retired or lost generation, by secret name.
+    locked_out: dict[str, set[str]] = {name: set() for name in generations}
+    for name, own in generations.items():
+        for generation in own:
+            if generation.is_retired_or_lost:
+                services = context.swarm.services_by_secret.get(generation.mirror.id, ())
+                locked_out[name].update(s.id for s in services if not s.is_job_never_updated)
     served: set[str] = set()
     for target in targets:
         if isinstance(target.create, MintGeneration):
@@ -386,32 +378,6 @@ def with_lost_credentials_replaced_together(
                 replace(target, hold=None), generations[name], reason, why, context
             )
     return targets
-
-
-def _ids_of_services_with_invalid_credential(
-    generations: Iterable[Generation], swarm: SwarmView
-) -> set[str]:
-    """Return the ids of the services whose spec has a retired or lost generation."""
-    service_ids: set[str] = set()
-    for generation in generations:
-        if generation.is_retired_or_lost:
-            services = swarm.services_by_secret.get(generation.mirror.id, ())
-            service_ids.update(
-                service.id for service in services if not service.is_job_never_updated
-            )
-    return service_ids
-
-
-def _with_rotation_now_if_due_soon(
-    target: SecretTarget, generations: Sequence[Generation], context: Context
-) -> SecretTarget:
-    if pause_of(context.swarm.pauses, target.secret.name):
-        return target
-    due = rotation_schedule_of(target, generations, context)
-    if due.open or not due.is_due(context.now + context.rollout.timeout):
-        return target
-    why = f"{due.why}; one of its services is updated now anyway"
-    return _with_new_generation(target, generations, Reason.ROTATION_DUE, why, context)
 
 
 # --- Failed generations ---------------------------------------------------------------------------
@@ -439,14 +405,9 @@ def _is_service_stuck_on_expiring_credential(
         services = context.swarm.services_by_secret.get(former.mirror.id, ())
         if not any(service.id in failed_ids for service in services):
             continue
-        if former.is_retired_or_lost or _expires_soon(former, context):
+        if former.is_retired_or_lost or expires_soon(former, context):
             return True
     return False
-
-
-def _expires_soon(generation: Generation, context: Context) -> bool:
-    forced_at = forced_rotation_time(generation, context.rollout.timeout)
-    return forced_at is not None and forced_at <= context.now
 
 
 def _decide_whether_to_issue_after_failure(
@@ -467,15 +428,15 @@ def _decide_whether_to_issue_after_failure(
     """
     newest = generations[0].mirror
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
-    if _is_any_credential_retired_or_lost(
-        _generations_of_updatable_services(generations, context.swarm)
-    ):
+    vault_request = pending_rotate_on_request(target, newest, context.vault)
+    in_use = _generations_of_updatable_services(generations, context.swarm)
+    if _is_any_credential_retired_or_lost(in_use):
         # A request is answered at once: no window or open rotation delays it.
         if request_reason:
             return Reason.ROTATION_ASKED, request_reason
-        if request := pending_rotate_on_request(target, newest, context.vault):
-            return Reason.ROTATION_DUE, f"a write to {request.path} requested it"
-    if request_reason or is_retry_requested_in_vault(target, newest, due, context.vault):
+        if vault_request:
+            return Reason.ROTATION_DUE, f"a write to {vault_request.path} requested it"
+    if request_reason or (vault_request and not due.open):
         return None
     return _retry_or_hold_after_failure(generations, live, context)
 
@@ -485,7 +446,7 @@ def _retry_or_hold_after_failure(
 ) -> tuple[Reason, str] | Hold:
     """Return the reason for replacing a failed generation now, or the hold until the next try."""
     newest = generations[0]
-    if newest.live and newest.hard_end is not None and _expires_soon(newest, context):
+    if newest.live and newest.hard_end is not None and expires_soon(newest, context):
         # Other services may run on it, and must not lose their credential.
         return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(newest.hard_end)}"
 
@@ -549,8 +510,13 @@ def _time_to_issue_after_failure(
         timeout: ``rollout.timeout``, in seconds.
         has_fallback: Whether services have another valid generation to roll back to.
     """
+    last_tries: list[float] = []  # shortly before a credential in use expires
+    for generation in in_use:
+        forced_at, expiry = forced_rotation_time(generation, timeout), generation.hard_end
+        if generation.live and forced_at is not None and expiry is not None:
+            span = expiry - forced_at
+            last_tries.extend(expiry - span * share for share in RETRY_SHARES_BEFORE_EXPIRY)
     times: list[float] = []
-    last_tries = _retry_times_before_expiry(in_use, timeout)
     if tries < MAX_FAILED_GENERATIONS:
         times.append(failed_at + timeout * tries)  # a pause of one timeout, then of two
         times.extend(last_tries)
@@ -563,16 +529,6 @@ def _time_to_issue_after_failure(
         period = min(timeout, losses.MAX_REPLACEMENT_PAUSE)
         times.append(failed_at + period - failed_at % period)
     return min(times, default=inf)
-
-
-def _retry_times_before_expiry(in_use: Iterable[Generation], timeout: float) -> Iterator[float]:
-    for generation in in_use:
-        forced_at = forced_rotation_time(generation, timeout)
-        expiry = generation.hard_end
-        if not generation.live or forced_at is None or expiry is None:
-            continue
-        for share_left in RETRY_SHARES_BEFORE_EXPIRY:
-            yield expiry - (expiry - forced_at) * share_left
 
 
 def _has_valid_rollback_target(newest: Generation, live: Iterable[Generation]) -> bool:
@@ -746,7 +702,10 @@ def _hold_if_static_role_is_in_use(
         return None
     name = create.secret
     message = f"a new credential needs the role {create.role} ({why_needed})"
-    if not _are_services_stuck_on_different_roles(live, swarm):
+    # A quarantine for particular services may keep them from all moving to the same role.
+    all_in_use = all(version.id in swarm.services_by_secret for version in live)
+    quarantined_for_some = any(version.quarantined_for - {""} for version in live)
+    if not (all_in_use and quarantined_for_some):
         return Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
     command: Literal["resume", "retry"] = (
         "resume" if is_rolled_back_by_operator(live[0]) else "retry"
@@ -757,17 +716,6 @@ def _hold_if_static_role_is_in_use(
         Step("move them all to the older one", Command("rollback", to=older)),
     )
     return Hold(secret=name, reason=Reason.RETIRING, message=message, steps=steps)
-
-
-def _are_services_stuck_on_different_roles(live: Sequence[SecretVersion], swarm: SwarmView) -> bool:
-    """Return whether a quarantine keeps services from all moving to the same static role.
-
-    That is so if each valid password is in some service's spec, and one of the passwords is
-    quarantined for particular services.
-    """
-    all_in_use = all(version.id in swarm.services_by_secret for version in live)
-    quarantined_for_some = any(version.quarantined_for - {""} for version in live)
-    return all_in_use and quarantined_for_some
 
 
 def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView) -> str | None:

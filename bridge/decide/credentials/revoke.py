@@ -39,7 +39,7 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import REVOKE_BEFORE_ROLLOUT
-from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
@@ -72,7 +72,7 @@ _RETIRABLE_STAGES = frozenset(
         GenerationStage.UNKNOWN,
     )
 )
-_REMOVAL_FOLLOWS_MESSAGE = "its Docker secret is removed"
+_UNUSED_MESSAGE = "nothing uses it any more"
 _WHY_INVALID_MESSAGES = {
     InvalidatedBy.LEASE: "its lease and its custody token are gone",
     InvalidatedBy.ROTATION: "its static role was rotated",
@@ -97,36 +97,50 @@ def ids_safe_to_retire(
     unused: list[SecretVersion] = []
     for generation in generations:
         version = generation.mirror
-        if generation.stage in _RETIRABLE_STAGES and not _is_in_use_or_rollback_target(
-            version, target, context
-        ):
+        if generation.stage not in _RETIRABLE_STAGES or version.id in swarm.rollback_target_ids:
+            continue
+        if not swarm.is_used(version.id, ignorable_lost_task_ids(version, target, context)):
             unused.append(version)
     if target is None:
         # A secret that left the configuration keeps its credentials until `forget`.
         if swarm.pending_request(RequestCommand.FORGET, name):
             return frozenset(version.id for version in unused)
         return frozenset()
-    rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
-    candidates = [v for v in unused if not _is_requested_rollback_target(v, target, rollback)]
-    return _obsolete_or_surplus_generation_ids(candidates, generations, target, swarm)
+    if rollback := swarm.pending_request(RequestCommand.ROLLBACK, name):
+        # The generation that an operator wants to return to is about to be used again.
+        unused = [v for v in unused if v not in target.mirrors or v.identity.version != rollback.to]
+    return _obsolete_or_surplus_generation_ids(unused, generations, target, swarm)
 
 
 def _obsolete_or_surplus_generation_ids(
-    candidates: Sequence[SecretVersion],
+    unused: Sequence[SecretVersion],
     generations: Sequence[Generation],
     target: SecretTarget,
     swarm: SwarmView,
 ) -> frozenset[str]:
+    """Return the ids of the unused generations that have no future use, or exceed the limit."""
     alive = [g.mirror for g in generations if g.stage == GenerationStage.ALIVE]
     valid_ids = {g.mirror.id for g in generations if not g.is_retired_or_lost}
     last_working = last_working_credential(v for v in target.all_versions if v.id in valid_ids)
     obsolete = frozenset(
         version.id
-        for version in candidates
+        for version in unused
         if version != last_working and _is_unused_generation_obsolete(version, alive, target, swarm)
     )
-    unused_valid = [v for v in candidates if v in alive and v.id not in obsolete]
-    return obsolete | _ids_over_limit_of_unused_credentials(unused_valid, last_working, target)
+    if not target.secret.leased:
+        return obsolete  # no limit: the bridge could not replace a credential that came from KV
+
+    # Keep the newest that services may get, and the last that worked, even of a former role (I4).
+    ranked = sorted(
+        (v for v in unused if v in alive and v.id not in obsolete),
+        key=lambda v: (
+            v != target.newest_usable,
+            v != last_working,
+            is_rolled_back_by_operator(v),
+            not v.is_rollout_complete,
+        ),
+    )
+    return obsolete | {version.id for version in ranked[MAX_UNUSED_CREDENTIALS:]}
 
 
 def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
@@ -137,51 +151,6 @@ def is_revocation_requested(version: SecretVersion, swarm: SwarmView) -> bool:
     if version.leased and version.leased.at_once:
         return True
     return swarm.pending_request(RequestCommand.FORGET, version.secret) is not None
-
-
-def _ids_over_limit_of_unused_credentials(
-    unused_valid: Iterable[SecretVersion], last_working: SecretVersion | None, target: SecretTarget
-) -> frozenset[str]:
-    """Return the ids of the valid but unused generations beyond ``MAX_UNUSED_CREDENTIALS``.
-
-    Two generations are always kept. One is the newest that services may get. The other is the
-    last that worked, even if it comes from a former role (I4).
-
-    The limit does not apply to credentials that somebody else issues and writes to KV, since the
-    bridge could not replace them.
-    """
-    if not target.secret.leased:
-        return frozenset()
-    ranked = sorted(
-        unused_valid,
-        key=lambda v: (
-            v != target.newest_usable,
-            v != last_working,
-            is_rolled_back_by_operator(v),
-            not v.is_rollout_complete,
-        ),
-    )
-    return frozenset(version.id for version in ranked[MAX_UNUSED_CREDENTIALS:])
-
-
-def _is_in_use_or_rollback_target(
-    version: SecretVersion, target: SecretTarget | None, context: Context
-) -> bool:
-    """Return whether a generation is in use, or is the rollback target of a rollout."""
-    swarm = context.swarm
-    is_rollback_target = version.id in swarm.rollback_target_ids
-    return is_rollback_target or swarm.is_used(
-        version.id, ignorable_lost_task_ids(version, target, context)
-    )
-
-
-def _is_requested_rollback_target(
-    version: SecretVersion, target: SecretTarget, rollback: OperatorRequest | None
-) -> bool:
-    """Return whether a pending ``rollback`` request names this generation."""
-    if rollback is None:
-        return False
-    return version in target.mirrors and version.identity.version == rollback.to
 
 
 def _is_unused_generation_obsolete(
@@ -220,7 +189,10 @@ def _is_former_source_credential_obsolete(
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # The generation stays until the configured source has a good version that is still valid.
     # After a return to an earlier role, that role's good version may have expired.
-    return _is_newest_version_good_and_valid(target, swarm)
+    newest = target.mirrors[0] if target.mirrors else None
+    if newest is None or newest.id in target.ended or newest.id in target.unproven:
+        return False
+    return _is_good_or_scaled_to_zero(newest, target, swarm)
 
 
 def _may_become_rollback_target(version: SecretVersion, newer: Iterable[SecretVersion]) -> bool:
@@ -252,29 +224,16 @@ def _is_good_or_scaled_to_zero(
     """
     if version.is_rollout_complete:
         return True
-    return swarm.is_used_only_at_zero_tasks(
-        version.id
-    ) and not _does_any_service_await_first_version(target, swarm)
-
-
-def _does_any_service_await_first_version(target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether a service with tasks has no version of the secret yet, and will get one."""
-    own = {version.id for version in target.all_versions}
+    if not swarm.is_used_only_at_zero_tasks(version.id):
+        return False
+    own_ids = {other.id for other in target.all_versions}
     for mapping in target.secret.services:
         service = swarm.service_by_name.get(mapping.service)
         if service is None or service.is_job_never_updated:
             continue
-        if service.desired_tasks and own.isdisjoint(service.secret_ids):
-            return True
-    return False
-
-
-def _is_newest_version_good_and_valid(target: SecretTarget, swarm: SwarmView) -> bool:
-    """Return whether the newest version of the configured source is good and still valid."""
-    newest = target.mirrors[0] if target.mirrors else None
-    if newest is None or newest.id in target.ended or newest.id in target.unproven:
-        return False
-    return _is_good_or_scaled_to_zero(newest, target, swarm)
+        if service.desired_tasks and own_ids.isdisjoint(service.secret_ids):
+            return False  # it has no version of the secret yet, and will get one
+    return True
 
 
 def ignorable_lost_task_ids(
@@ -350,16 +309,9 @@ def plan_retirement(
     )
     chain: Chain = (mark,)
     if version.identity.source.has_lease and generation.lease and generation.lease.renewable:
-        chain = (
-            mark,
-            _action_to_shorten_or_revoke_lease(
-                version, _grace_seconds(version, rules), why, absent
-            ),
-        )
+        grace = _grace_seconds(version, rules)
+        chain = (mark, _action_to_shorten_or_revoke_lease(version, grace, why, absent))
     return NextStep("it is being revoked", decision=Decision(chains=(chain,), ending=True))
-
-
-_UNUSED_MESSAGE = "nothing uses it any more"
 
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
@@ -372,10 +324,8 @@ def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
 
 
 def _grace_seconds(version: SecretVersion, rules: LeaseRules) -> float:
-    if version.leased and version.leased.at_once:
-        return 0.0  # an operator wants it revoked at once
-    if version.leased and version.leased.dead:
-        return 0.0
+    if version.leased and (version.leased.at_once or version.leased.dead):
+        return 0.0  # an operator wants it revoked at once, or it no longer works
     if has_generation_failed(version):
         return 0.0
     return rules.grace
@@ -424,7 +374,11 @@ def step_for_retiring_generation(
         return clean_up_after_lease(
             generation, context.now, ends=not frozen, may_keep_user=in_doubt
         )
-    if why := _why_credential_is_left_to_expire(version, revoke=revoke):
+    if version.leased and version.leased.unrevocable:
+        why = "Vault has not stored it, and cannot revoke it"
+        return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
+    if not revoke:
+        why = "nothing uses it, and `revoke` is not set"
         return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
     if not version.identity.source.has_lease:
         return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
@@ -447,10 +401,12 @@ def _next_step_for_retiring_lease(
     grace_deadline = _grace_deadline(version, rules, context)
     # A bridge that is cut off from the swarm does not see the mark, and may undo each shortening.
     is_kept_alive = lease.renewed and lease.ends - lease.granted > grace_deadline
-    can_shorten = lease.renewable and not _has_shortening_of_lease_failed(
-        version, grace_deadline, context
-    )
-    if can_shorten and not is_kept_alive:
+    # Shortening is a renewal, which needs the role and the database user to exist. A revocation
+    # needs neither, so it takes over if Vault refuses, or keeps failing until the grace is over.
+    shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
+    failure = context.memory.backoffs.get(backoff_key_of(shorten))
+    gave_up = failure and (failure.reason == Reason.VAULT_REFUSED or grace_deadline <= now)
+    if lease.renewable and not gave_up and not is_kept_alive:
         grace = _grace_seconds(version, rules)
         deadline = now + grace
     elif now < grace_deadline < lease.ends:
@@ -475,27 +431,6 @@ def _next_step_for_retiring_lease(
     return NextStep("its credential expires", lease.ends, decision=decision)
 
 
-def _has_shortening_of_lease_failed(
-    version: SecretVersion, grace_deadline: float, context: Context
-) -> bool:
-    """Return whether Vault refuses to shorten a lease, or has kept failing until the grace ended.
-
-    The lease is then revoked instead. Shortening is a renewal, which needs the role and the
-    database user to exist. A revocation needs neither.
-    """
-    shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
-    failure = context.memory.backoffs.get(backoff_key_of(shorten))
-    if failure is None:
-        return False
-    return failure.reason == Reason.VAULT_REFUSED or grace_deadline <= context.now
-
-
-def _why_credential_is_left_to_expire(version: SecretVersion, *, revoke: bool) -> str | None:
-    if version.leased and version.leased.unrevocable:
-        return "Vault has not stored it, and cannot revoke it"
-    return None if revoke else "nothing uses it, and `revoke` is not set"
-
-
 def _revoke_or_rotate_after_grace(
     version: SecretVersion,
     absent: frozenset[str],
@@ -507,18 +442,16 @@ def _revoke_or_rotate_after_grace(
     """Revoke a certificate or rotate a static role, once the grace has run out."""
     leased, now = version.leased, context.now
     assert leased  # noqa: S101 - it is marked as retiring
-    if leased.at_once != REVOKE_BEFORE_ROLLOUT and context.swarm.is_credential_shared(version.id):
+    revoke_first = leased.at_once == REVOKE_BEFORE_ROLLOUT
+    if not revoke_first and context.swarm.is_credential_shared(version.id):
         return _retire_without_revoking(version, now)  # a renamed secret has taken it over since
     grace_deadline = _grace_deadline(version, rules, context)
-    revoke_first = leased.at_once == REVOKE_BEFORE_ROLLOUT
-    step, following, why = (
-        CredentialStep.REVOKE_CERTIFICATE,
-        "its certificate is revoked",
-        _UNUSED_MESSAGE,
-    )
     if version.identity.source.ending == InvalidatedBy.ROTATION:
         step, following = CredentialStep.ROTATE, f"the static role {leased.role} is rotated"
         why = "nothing uses its password any more"
+    else:
+        step, following = CredentialStep.REVOKE_CERTIFICATE, "its certificate is revoked"
+        why = _UNUSED_MESSAGE
     why = _why_revoked_before_rollout(version, context.swarm) or why
     revocation = lease_action(
         version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first
@@ -615,7 +548,7 @@ def clean_up_after_lease(
             why += ", but its user may still log in"
         action = action_to_mark_credential_ended(version, now, why)
     return NextStep(
-        _REMOVAL_FOLLOWS_MESSAGE,
+        "its Docker secret is removed",
         decision=Decision(chains=each_action_in_own_chain(action), ending=True),
     )
 

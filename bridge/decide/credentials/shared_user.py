@@ -16,7 +16,7 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import Generation
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.advice.step import Shell, Step, Steps
+from bridge.model.advice.step import Shell, Step
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Owner, Reason
@@ -43,20 +43,16 @@ def hold_for_static_roles_of_one_user(name: str, source: Source, roles: object) 
         f"the static roles {' and '.join(roles.roles)} both have the user {user}, so their"
         " passwords cannot be valid together. Nothing is rotated until each has its own user"
     )
-    steps = _steps_to_replace_static_role(source, stale)
-    return Hold(secret=name, reason=Reason.SHARED_USER, message=message, steps=steps)
-
-
-def _steps_to_replace_static_role(source: Source, role: str) -> Steps:
     namespace = [f"-namespace={source.namespace}"] if source.namespace else []
-    delete = Shell(("vault", "delete", *namespace, f"{source.mount}/static-roles/{role}"))
-    return (
+    delete = Shell(("vault", "delete", *namespace, f"{source.mount}/static-roles/{stale}"))
+    steps = (
         Step("create a second database user with the same rights", by=Owner.VAULT),
         Step(
-            f"delete {role}, since a role's user cannot change", delete, then=True, by=Owner.VAULT
+            f"delete {stale}, since a role's user cannot change", delete, then=True, by=Owner.VAULT
         ),
-        Step(f"write {role} again, with the second user as `username`", then=True, by=Owner.VAULT),
+        Step(f"write {stale} again, with the second user as `username`", then=True, by=Owner.VAULT),
     )
+    return Hold(secret=name, reason=Reason.SHARED_USER, message=message, steps=steps)
 
 
 def with_static_roles_of_one_user_held(target: SecretTarget, context: Context) -> SecretTarget:

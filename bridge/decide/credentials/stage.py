@@ -204,9 +204,9 @@ def _generation_from_latest_lookup(
     Its stage is always ``ALIVE``; the caller works out the real one.
     """
     not_yet = Unknown(Reason.LOOKING_AGAIN, "it has yet to be looked up")
-    fates = (view.lease, view.custody) if view else (not_yet, not_yet)
-    lease, custody = (fate if isinstance(fate, Life) else None for fate in fates)
-    lease_gone, custody_gone = (isinstance(fate, Gone) for fate in fates)
+    results = (view.lease, view.custody) if view else (not_yet, not_yet)
+    lease, custody = (result if isinstance(result, Life) else None for result in results)
+    lease_gone, custody_gone = (isinstance(result, Gone) for result in results)
     return Generation(
         mirror=version,
         stage=GenerationStage.ALIVE,
@@ -214,7 +214,7 @@ def _generation_from_latest_lookup(
         custody=custody,
         lease_gone=lease_gone,
         custody_gone=custody_gone,
-        unknown=next((fate for fate in fates if isinstance(fate, Unknown)), None),
+        unknown=next((result for result in results if isinstance(result, Unknown)), None),
     )
 
 
@@ -341,12 +341,8 @@ def _has_newer_password_of_same_role(version: SecretVersion, context: Context) -
     This version's password is then invalid.
     """
     role = version.leased.role if version.leased else ""
-    return any(
-        map(
-            version.was_created_in_vault_before,
-            context.swarm.versions_of_static_role(version.identity.source, role),
-        )
-    )
+    others = context.swarm.versions_of_static_role(version.identity.source, role)
+    return any(map(version.was_created_in_vault_before, others))
 
 
 def did_missing_credential_expire(version: SecretVersion, context: Context) -> bool:
@@ -427,6 +423,12 @@ def forced_rotation_time(generation: Generation, timeout: float) -> float | None
         return None
     half = (generation.lease.started + generation.hard_end) / 2
     return max(generation.hard_end - 2 * timeout, half)
+
+
+def expires_soon(generation: Generation, context: Context) -> bool:
+    """Return whether a credential's ``forced_rotation_time`` has come."""
+    forced_at = forced_rotation_time(generation, context.rollout.timeout)
+    return forced_at is not None and forced_at <= context.now
 
 
 def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, GenerationStage, forced_rotation_time
+from bridge.decide.credentials.stage import Generation, GenerationStage, expires_soon
 from bridge.decide.credentials.validity import may_still_work
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
@@ -107,8 +107,7 @@ def with_leases_from_kv_checked(
         )
     if newest.stage in (GenerationStage.DOUBTFUL, GenerationStage.UNKNOWN):
         return replace(target, hold=_not_yet_usable_hold(newest))
-    forced_at = forced_rotation_time(newest, context.rollout.timeout)
-    if forced_at is not None and forced_at <= context.now and newest.hard_end is not None:
+    if expires_soon(newest, context) and newest.hard_end is not None:
         message = (
             f"the lease of {version.docker_name} expires at"
             f" {timestamp(newest.hard_end)} and cannot be renewed:"
