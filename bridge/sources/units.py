@@ -40,20 +40,15 @@ def group_into_read_units(sources: Iterable[Source]) -> tuple[ReadUnit, ...]:
         else:
             folders[folder].append(source)
     for folder, members in folders.items():
-        units += (
-            _split_folder_into_read_units(folder, members)
-            if len(members) >= MIN_SOURCES_TO_LIST
-            else (ReadUnit((s,)) for s in members)
-        )
+        if len(members) < MIN_SOURCES_TO_LIST:
+            units += (ReadUnit((source,)) for source in members)
+            continue
+        # A large folder is split into units of equal size.
+        ordered = sorted(members, key=lambda source: source.place)
+        parts = ceil(len(ordered) / MAX_SOURCES_PER_UNIT)
+        bounds = [len(ordered) * number // parts for number in range(parts + 1)]
+        units += (ReadUnit(tuple(ordered[start:end]), folder) for start, end in pairwise(bounds))
     return tuple(units)
-
-
-def _split_folder_into_read_units(folder: Folder, sources: list[Source]) -> Iterable[ReadUnit]:
-    ordered = sorted(sources, key=lambda source: source.place)
-    parts = ceil(len(ordered) / MAX_SOURCES_PER_UNIT)
-    bounds = [len(ordered) * number // parts for number in range(parts + 1)]
-    for start, end in pairwise(bounds):
-        yield ReadUnit(tuple(ordered[start:end]), folder)
 
 
 class ReadUnits:

@@ -82,17 +82,15 @@ def longest_lived_path_to_root(
 
 def mounts_in_crl_and_ocsp_urls(path: Iterable[Certificate]) -> Iterator[str]:
     """Yield the Vault mounts named in the certificates' CRL and OCSP URLs."""
+    urls: list[str] = []
     for certificate in path:
-        for url in _revocation_urls(certificate):
-            yield from _REVOCATION_URL_PATH.findall(urlsplit(url).path)
-
-
-def _revocation_urls(certificate: Certificate) -> Iterator[str]:
-    for extension in _extensions(certificate):
-        if isinstance(extension, x509.CRLDistributionPoints):
-            yield from (str(url.value) for point in extension for url in point.full_name or ())
-        elif isinstance(extension, x509.AuthorityInformationAccess):
-            yield from (str(access.access_location.value) for access in extension)
+        for extension in _extensions(certificate):
+            if isinstance(extension, x509.CRLDistributionPoints):
+                urls += (str(url.value) for point in extension for url in point.full_name or ())
+            elif isinstance(extension, x509.AuthorityInformationAccess):
+                urls += (str(access.access_location.value) for access in extension)
+    for url in urls:
+        yield from _REVOCATION_URL_PATH.findall(urlsplit(url).path)
 
 
 def _extensions(certificate: Certificate) -> list[x509.ExtensionType]:

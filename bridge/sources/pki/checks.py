@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from bridge.errors import ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Content, Desired
@@ -20,9 +20,6 @@ from bridge.model.versions.documents import IssuerDocument, RoleDocument
 from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, rounded_up_duration
 from bridge.sources.pki import keystore, names, requests
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PkiRole
-
-if TYPE_CHECKING:
-    pass
 
 
 def check_role_supports_request(

@@ -71,7 +71,14 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
     """
     key = source.namespace, source.mount, fingerprint
     if key not in _CACHED_ISSUERS:
-        _cache_all_issuers_of_mount(vault, source)
+        # Search all issuers of the mount. Their list needs no policy rule.
+        references: Sequence[str] = ()
+        with suppress(VaultRefused):  # the mount is gone, or has no issuer
+            references = vault.list_keys(source, f"{source.mount}/issuers")
+        for reference in references:
+            with suppress(VaultRefused):
+                entry = vault.read(source, f"{source.mount}/issuer/{reference}", patient=True)
+                _parse_and_cache_issuer_chain(entry, source, reference)
     issuer = _CACHED_ISSUERS.get(key)
     if issuer is None:
         return None
@@ -82,20 +89,6 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
     # It was deleted, or imported again under another id. Its parent still knows of a revocation.
     revoked = _revoked_issuer(vault, source, issuer.path, retry=True)
     return chain.subject_name(revoked) if revoked else None
-
-
-def _cache_all_issuers_of_mount(vault: Vault, source: PkiRole) -> None:
-    """Fill ``_CACHED_ISSUERS`` with the issuers of a mount, whose list needs no policy rule."""
-    references: Sequence[str] = ()
-    with suppress(VaultRefused):  # the mount is gone, or has no issuer
-        references = vault.list_keys(source, f"{source.mount}/issuers")
-    for reference in references:
-        with suppress(VaultRefused):
-            _parse_and_cache_issuer_chain(
-                vault.read(source, f"{source.mount}/issuer/{reference}", patient=True),
-                source,
-                reference,
-            )
 
 
 def _parse_and_cache_issuer_chain(

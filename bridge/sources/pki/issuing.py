@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from bridge.errors import VaultRefused
-from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.model.versions.documents import IssuerDocument
 from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
@@ -45,7 +43,14 @@ def prepare_certificate_issuing(
         credential = issue()
         try:
             _raise_if_certificate_is_not_valid_now(credential, vault_ahead)
-            return _with_labels_and_keystores(credential, issuer, action.secret, passwords)
+            labels = {**credential.labels, CHAIN: issuer.chain}
+            if issuer.expires < parse_seconds(labels[EXPIRES]):
+                labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
+            files = {
+                file: keystore.pack_keystore(credential.fields, action.secret, password)
+                for file, password in passwords.items()
+            }
+            return replace(credential, labels=labels, files=files)
         except Exception:
             credential.let_go()
             raise
@@ -71,19 +76,3 @@ def _raise_if_certificate_is_not_valid_now(credential: NewCredential, vault_ahea
     if not_before <= now + vault_ahead < not_after:
         hint = clock_skew_message(vault_ahead)
     raise VaultRefused(Reason.CERTIFICATE_INVALID, message, hint=hint)
-
-
-def _with_labels_and_keystores(
-    credential: NewCredential,
-    issuer: IssuerDocument,
-    alias: str,
-    passwords: Mapping[str, Concealed],
-) -> NewCredential:
-    labels = {**credential.labels, CHAIN: issuer.chain}
-    if issuer.expires < parse_seconds(labels[EXPIRES]):
-        labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
-    files = {
-        file: keystore.pack_keystore(credential.fields, alias, password)
-        for file, password in passwords.items()
-    }
-    return replace(credential, labels=labels, files=files)

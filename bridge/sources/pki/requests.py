@@ -100,13 +100,13 @@ def vault_clock_ahead_by(vault: Vault) -> float:
 
 def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCredential:
     """Issue a certificate, with one request that is never repeated."""
+    path = f"{source.mount}/{source.place}"
     try:
-        data = vault.write(source, f"{source.mount}/{source.place}", dict(source.request[1]))
+        data = vault.write(source, path, dict(source.request[1]))
     except VaultRefused as error:
         if error.reason != Reason.PERMISSION_DENIED:
             raise
         # Vault does not say whether the path or a parameter was denied.
-        path = f"{source.mount}/{source.place}"
         parameters = ", ".join(f"`{name}`" for name in source.request[1])
         message = f"the bridge's policy does not allow {path} with {parameters}"
         raise VaultRefused(error.reason, message, hint=REWRITE_POLICY_HINT) from None
@@ -134,13 +134,12 @@ def is_revoked(vault: Vault, source: PkiRole, serial: str) -> bool:
 
 def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
     """Revoke a certificate; ``RevocationFailed`` means that no later try can succeed."""
-    never_stored = VaultRefused(Reason.REVOCATION_FAILED, f"Vault has not stored {serial}")
     try:
-        answer = vault.write(source, f"{source.mount}/revoke", {"serial_number": serial})
+        response = vault.write(source, f"{source.mount}/revoke", {"serial_number": serial})
     except VaultRefused as error:
         if _NOT_STORED.search(error.message):
-            raise never_stored from None
+            raise VaultRefused(Reason.REVOCATION_FAILED, f"Vault has not stored {serial}") from None
         raise
-    if not answer.get("revocation_time"):  # Vault also answers with a success if it declines
+    if not response.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")

@@ -107,10 +107,8 @@ class StaticRoles(RoleSet):
             reason = unreadable.reason if unreadable else Reason.UNMAPPED
             message = unreadable.message if unreadable else f"{name} is not in the configuration"
             return CredentialState(None, unknown=Unknown(reason, message))
-        rotated, created = (
-            parse_nanoseconds(role.rotated),
-            parse_nanoseconds(mirror.identity.created),
-        )
+        rotated = parse_nanoseconds(role.rotated)
+        created = parse_nanoseconds(mirror.identity.created)
         # An earlier rotation than the password's own means a stale read, or a restored Vault.
         if rotated < created and not looked:
             unknown = Unknown(Reason.LOOKING_AGAIN, "Vault was last read before it was issued")
