@@ -135,7 +135,9 @@ def _drop_labels_of_services_without_secret(
 
 def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     context = case.context
-    deploy = _recorded_stale_deploy(case)
+    service_id = case.service.id
+    deploys = [v.deploys[service_id] for v in case.target.all_versions if service_id in v.deploys]
+    deploy = max(deploys, key=lambda deploy: (deploy.started, deploy.rolled_back), default=None)
     new_label = None
 
     # A pending rollback may be about to make a retired version usable again.
@@ -263,12 +265,6 @@ def _deploy_that_dropped_file(case: _ServiceSecret) -> RetiredVersionUse | None:
     return RetiredVersionUse(
         name="", started=service.update_started or service.written, in_spec=True
     )
-
-
-def _recorded_stale_deploy(case: _ServiceSecret) -> StaleDeploy | None:
-    service_id = case.service.id
-    deploys = [v.deploys[service_id] for v in case.target.all_versions if service_id in v.deploys]
-    return max(deploys, key=lambda deploy: (deploy.started, deploy.rolled_back), default=None)
 
 
 def _latest_stale_deploy(

@@ -62,16 +62,11 @@ def plan_alias_switches(
         aliases = services.aliases.get(target.secret.name)
         if aliases is None or target.unread:
             continue
-        decisions.append(
-            Decision(
-                chains=each_action_in_own_chain(*_add_aliases_to_version_labels(target, context))
-            )
+        labels = (
+            *_add_aliases_to_version_labels(target, context),
+            *_label_adopted_version_as_alias(target, context),
         )
-        decisions.append(
-            Decision(
-                chains=each_action_in_own_chain(*_label_adopted_version_as_alias(target, context))
-            )
-        )
+        decisions.append(Decision(chains=each_action_in_own_chain(*labels)))
         if aliases.due and (aliases.missing or aliases.outdated or aliases.unchanged):
             rollouts = {
                 rollout.service.id: rollout for rollout in services.users[target.secret.name]
@@ -279,43 +274,31 @@ class _AliasSwitch:
             return self._make_hold(
                 "it waits for another read of the swarm", waits=not self._swarm.has_unparsed_objects
             )
-        hold = (
-            self._hold_if_spec_names_alias()
-            or self._hold_if_rollback_needs_alias(updated)
-            or self._hold_if_tasks_have_adopted_alias()
-        )
-        return hold or self._hold_until_version_label_lists_alias()
-
-    def _hold_until_version_label_lists_alias(self) -> Hold | None:
-        if any(
-            self._outdated_alias_ids & _aliases_missing_from_version_label(v, self._swarm).keys()
-            for v in self._target.all_versions
-        ):
-            return self._make_hold("the bridge has yet to label its present version", waits=True)
-        return None
-
-    def _hold_if_spec_names_alias(self) -> Hold | None:
         if users := services_using_aliases(self._aliases.outdated, self._swarm):
             held = [service for service in users if not self._is_rollout_advancing(service)]
-            return self._make_hold(
-                f"it is in the spec of {_service_names(held or users)}", waits=not held
-            )
+            message = f"it is in the spec of {_service_names(held or users)}"
+            return self._make_hold(message, waits=not held)
+        hold = (
+            self._hold_if_rollback_needs_alias(updated) or self._hold_if_tasks_have_adopted_alias()
+        )
+        if hold:
+            return hold
+        for version in self._target.all_versions:
+            unrecorded = _aliases_missing_from_version_label(version, self._swarm)
+            if self._outdated_alias_ids & unrecorded.keys():
+                message = "the bridge has yet to label its present version"
+                return self._make_hold(message, waits=True)
         return None
 
     def _hold_if_rollback_needs_alias(self, updated: set[str]) -> Hold | None:
-        if busy := [
-            s
-            for s in self._services_with_alias_in_previous_spec()
-            if s.id in updated or self._is_in_unrelated_update(s)
-        ]:
+        services = self._services_with_alias_in_previous_spec()
+        if busy := [s for s in services if s.id in updated or self._is_in_unrelated_update(s)]:
             overdue = [service for service in busy if self._has_update_timed_out(service)]
             message = f"Swarm may roll the update of {_service_names(overdue or busy)} back to it"
             return self._make_hold(message, waits=not overdue)
         if self._aliases.urgent or self._must_replace_alias_version_now():
             return None
-        if failed := list(
-            filter(self._has_failed_release, self._services_with_alias_in_previous_spec())
-        ):
+        if failed := list(filter(self._has_failed_release, services)):
             message = f"the rollback of the failed release of {_service_names(failed)} needs it"
             return self._make_hold(message, waits=False)
         return None
@@ -478,11 +461,12 @@ def _former_alias_warnings(targets: Sequence[SecretTarget], context: Context) ->
     for secret in (target.secret for target in targets):
         for alias in context.swarm.aliases_of(context.instance, secret.name):
             if (alias.file, alias.name) not in secret.aliases:
-                yield _unconfigured_alias_warning(alias)
-
-
-def _unconfigured_alias_warning(alias: Alias) -> Hold:
-    message = f"{alias.name} is no longer configured as an alias, and keeps its version in use"
-    remove = Shell(("docker", "secret", "rm", alias.name))
-    steps = (Step("remove it", remove, when="no stack names it"),)
-    return Hold(secret=alias.secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps)
+                message = (
+                    f"{alias.name} is no longer configured as an alias,"
+                    " and keeps its version in use"
+                )
+                remove = Shell(("docker", "secret", "rm", alias.name))
+                steps = (Step("remove it", remove, when="no stack names it"),)
+                yield Hold(
+                    secret=alias.secret, reason=Reason.ALIAS_UNMANAGED, message=message, steps=steps
+                )

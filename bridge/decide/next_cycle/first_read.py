@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.world import World
-from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET
 
 LAST_ANSWER_TIMEOUT = 1.0
@@ -22,16 +21,12 @@ def seconds_to_wait_for_unread_paths(desired: Desired, world: World, max_rps: fl
     The result is 0 if all paths have been read. It is also 0 if work may be due that should not
     wait, such as an operator's request or the renewal of a lease.
     """
-    unread = sum(answer == NOT_READ_YET for answer in world.vault.paths.values())
-    if not unread or not _swarm_seems_idle(desired, world.swarm):
-        return 0.0
+    swarm, instance = world.swarm, desired.instance
+    unread = sum(result == NOT_READ_YET for result in world.vault.paths.values())
+    if not unread or swarm.wishes or swarm.reads:
+        return 0.0  # there is nothing to wait for, or an operator waits
+    if any(version.instance == instance and version.leased for version in swarm.versions):
+        return 0.0  # a renewal may be due
+    if not all(swarm.versions_of(instance, secret.name) for secret in desired.secrets):
+        return 0.0  # a secret has yet to be mirrored
     return unread / max_rps + LAST_ANSWER_TIMEOUT
-
-
-def _swarm_seems_idle(desired: Desired, swarm: SwarmView) -> bool:
-    if swarm.wishes or swarm.reads:
-        return False  # an operator waits
-    for version in swarm.versions:
-        if version.instance == desired.instance and version.leased:
-            return False  # a renewal may be due
-    return all(swarm.versions_of(desired.instance, secret.name) for secret in desired.secrets)

@@ -37,7 +37,6 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
 from bridge.model.cycle.world import World
 from bridge.model.reasons import OUTAGE_REASONS
-from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
 
 _FIRST_RETRY_DELAYS = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
@@ -73,10 +72,16 @@ def next_memory(
     ]
     events = [event for version in context.own_versions for event in version.events]
     events += job_change_times(context.swarm)
+    # Vault versions that could not be mirrored in this cycle, because of their content.
+    refused = {
+        outcome.action.secret: outcome.verdict
+        for outcome in outcomes
+        if outcome.verdict and isinstance(outcome.action, CreateSecret)
+    }
     return Memory(
         seen=_when_current_versions_were_first_seen(targets, memory, now),
         watches=_task_observations(context),
-        verdicts=_refused_content_by_secret(memory, outcomes),
+        verdicts={**memory.verdicts, **refused},
         backoffs=_updated_backoffs(context, outcomes),
         rolls=_recent_service_update_times(memory, outcomes, now),
         second_looks={
@@ -91,22 +96,6 @@ def next_memory(
         trials=times_on_aliased_versions(context),
         start_delays=task_start_delays(context),
     )
-
-
-def _refused_content_by_secret(
-    memory: Memory, outcomes: Iterable[Outcome]
-) -> dict[str, ContentVerdict]:
-    """Return the latest Vault version that each secret could not mirror because of its content.
-
-    The result is keyed by secret name. It has the refusals in ``memory``, updated with those in
-    ``outcomes``.
-    """
-    refused = {
-        outcome.action.secret: outcome.verdict
-        for outcome in outcomes
-        if outcome.verdict and isinstance(outcome.action, CreateSecret)
-    }
-    return {**memory.verdicts, **refused}
 
 
 def _updated_backoffs(context: Context, outcomes: Iterable[Outcome]) -> dict[str, Backoff]:
@@ -158,11 +147,13 @@ def _when_swarm_objects_were_first_seen(context: Context) -> Mapping[tuple[str, 
     The key of an update is ``(service id, start of the update)``. The key of a version or task is
     ``(its id, 0)``. The result becomes ``Memory.met``.
     """
-    met_at = context.memory.first_observed_at
+    observed_at = context.memory.first_observed_at
     undated = [(version.id, 0.0) for version in context.own_versions]
     undated += [(task, 0.0) for task in context.swarm.lost_tasks]
     updates = [(service.id, service.update_started) for service in context.swarm.services]
-    return {(owner, date): met_at(owner, context.now, date) for owner, date in (*undated, *updates)}
+    return {
+        (owner, date): observed_at(owner, context.now, date) for owner, date in (*undated, *updates)
+    }
 
 
 def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
@@ -172,7 +163,6 @@ def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float)
         pause = min(pause, outcome.action.patience)  # a lease does not wait
     if isinstance(outcome.action, MintGeneration) and outcome.reason in OUTAGE_REASONS:
         pause = min(pause, MAX_ISSUE_BACKOFF_IN_OUTAGE)
-    unknown = outcome.result == Result.UNKNOWN
     is_transient = outcome.result != Result.FAILED or outcome.reason in OUTAGE_REASONS
     secrets, service = affected_names(outcome.action)
     backoff = Backoff(
@@ -181,7 +171,7 @@ def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float)
         message=outcome.message,
         reason=outcome.reason,
         passes=is_transient,
-        unknown=unknown,
+        unknown=outcome.result == Result.UNKNOWN,
         secrets=secrets,
         service=service,
         version_id=outcome.action.secret_id if isinstance(outcome.action, TendGeneration) else "",

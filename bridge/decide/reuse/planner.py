@@ -100,7 +100,13 @@ class IncrementalPlanner:
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
-        keys = self._update_index_and_get_changed_keys(inputs)
+        # Update the index of which services use which secrets. Its keys are ids and names.
+        keys = self._links.index_configuration(inputs.desired.secrets)
+        if keys:
+            listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
+            self._positions = {name: index for index, name in enumerate(dict.fromkeys(listed))}
+            keys.update(map(service_key, self._queue))  # the order of the queue may have changed
+        keys = keys | self._links.index_swarm(inputs.swarm)
         if before is None or must_decide_all_secrets(before, inputs):
             self._decide_all_secrets(resolved, inputs)
         else:
@@ -139,21 +145,14 @@ class IncrementalPlanner:
 
     def object_ids_that_actions_depend_on(self, chains: Iterable[Chain]) -> set[str]:
         """Return the ids of the services and Docker secrets on which these actions depend."""
-        return self._group_of(_keys_of_objects_changed_by_actions(chains)).ids
+        keys: list[Key] = []
+        for chain in chains:
+            for action in chain:
+                keys += map(secret_key, affected_names(action)[0])
+            keys += _ids_of_services_to_update([chain])
+        return self._group_of(keys).ids
 
     # --- what to decide ---------------------------------------------------------------------------
-
-    def _update_index_and_get_changed_keys(self, inputs: Context) -> set[Key]:
-        """Update the index of which services use which secrets; return the changed objects' keys.
-
-        A key is the id or name by which the index finds an object's group.
-        """
-        keys = self._links.index_configuration(inputs.desired.secrets)
-        if keys:
-            listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
-            self._positions = {name: index for index, name in enumerate(dict.fromkeys(listed))}
-            keys.update(map(service_key, self._queue))  # the order of the queue may have changed
-        return keys | self._links.index_swarm(inputs.swarm)
 
     def _keys_due_for_new_decision(
         self, before: Context, inputs: Context, postpones: bool
@@ -409,13 +408,6 @@ def _inputs_of_group(
 def _secret_limited_to_services(secret: DesiredSecret, services: Collection[str]) -> DesiredSecret:
     """Return a copy of the secret that lists only the services named in ``services``."""
     return replace(secret, services=tuple([m for m in secret.services if m.service in services]))
-
-
-def _keys_of_objects_changed_by_actions(chains: Iterable[Chain]) -> Iterator[Key]:
-    for chain in chains:
-        for action in chain:
-            yield from map(secret_key, affected_names(action)[0])
-        yield from _ids_of_services_to_update([chain])
 
 
 def _ids_of_services_to_update(chains: Iterable[Chain]) -> Iterator[str]:

@@ -140,7 +140,11 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
         valid_until = NOT_REUSABLE
         if _may_reuse_service_decision(rollout, context):
-            deadlines = (*rollout.wake, *_times_when_tasks_stop_being_recent(rollout))
+            deadlines = list(rollout.wake)
+            # The decision may change once a task no longer counts as recently started or failed.
+            for task in rollout.observed.tasks:
+                for start in (task.created, task.seen):
+                    deadlines += (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
             times[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
@@ -254,17 +258,6 @@ def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float
             yield target.secret.name, age.overdue_at
 
 
-def _times_when_tasks_stop_being_recent(rollout: ServiceRollout) -> Iterator[float]:
-    """Yield the times at which a service's tasks stop counting as recently started or failed.
-
-    No cycle needs to start at these times. But a decision about the service may come out
-    differently afterwards, so its cached result must expire.
-    """
-    for task in rollout.observed.tasks:
-        for start in (task.created, task.seen):
-            yield from (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
-
-
 def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
     """Yield the names of the secrets that must be decided in every cycle.
 
@@ -276,7 +269,9 @@ def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
         # An inconsistent read holds up some actions of all secrets, and shows no hold for that.
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
-        if _may_vault_state_change_soon(target):
+        # Vault's answer is unusable or needs a second read, or a credential is being replaced.
+        valid = [v for v in target.all_versions if v.leased and not v.leased.ended]
+        if target.hold or target.unproven or target.urgent or len(valid) > 1:
             yield target.secret.name
     for name, versions in context.unconfigured_versions.items():
         if any(version.leased for version in versions):
@@ -293,20 +288,6 @@ def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
     for hold in plan.holds:
         if not hold.secret or (hold.waits and hold.reason not in _QUEUE_REASONS):
             yield hold.secret
-
-
-def _may_vault_state_change_soon(target: SecretTarget) -> bool:
-    """Return whether a secret's state in Vault may soon change, so that its result is not reused.
-
-    That is so if Vault's answer is unusable or needs a second read, or if a credential is being
-    replaced.
-    """
-    if target.hold or target.unproven or target.urgent:
-        return True
-    valid = [
-        version for version in target.all_versions if version.leased and not version.leased.ended
-    ]
-    return len(valid) > 1
 
 
 def _may_reuse_service_decision(rollout: ServiceRollout, context: Context) -> bool:

@@ -64,8 +64,7 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     1. A version stays while a spec, a previous spec, an open rollout or an unfinished task needs it
        (I1): see ``SwarmView.needed_secret_ids``. An adopted version whose value is not in Vault
        stays too, since nobody could recreate it.
-    2. Rollback targets stay: see ``protected_rollback_target_ids`` and
-       ``_newest_good_version_ids``.
+    2. Rollback targets stay: see ``_ids_kept_although_unneeded``.
     3. A version that was destroyed in Vault is removed early, since no copy of its value may
        remain. If some of its files are needed, only the other files are removed.
     4. Any other version stays if it is among the newest (see ``_retained_version_ids``), or is
@@ -81,14 +80,7 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     removals = list(_file_removals_of_destroyed_versions(target, destroyed, swarm))
     if not unneeded:
         return Pruning(tuple(removals), ())
-    kept = protected_rollback_target_ids(own, target.secret.source) | (
-        _retained_version_ids(own, target, retain) - destroyed
-    )
-    kept |= (
-        _valid_generation_ids(target)
-        | _newest_good_version_ids(target)
-        | _default_rollback_target_ids(target, retain)
-    )
+    kept = _ids_kept_although_unneeded(target, retain, destroyed)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
@@ -105,8 +97,36 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
                 else "it is destroyed in Vault"
             )
             why = f"unused, and {cause}"
-        removals.append(_remove_version_action(target, version, why))
+        removals.append(
+            RemoveSecret(
+                secret=target.secret.name,
+                secret_id=version.id,
+                docker_name=version.docker_name,
+                reason=Reason.OUTDATED,
+                why=why,
+                prunes=target.secret.source,
+            )
+        )
     return Pruning(tuple(removals), tuple(wake))
+
+
+def _ids_kept_although_unneeded(
+    target: SecretTarget, retain: Retain, destroyed: set[str]
+) -> set[str]:
+    """Return the ids of the versions that stay even if no spec, rollout or task needs them."""
+    own = target.all_versions
+    kept = set(protected_rollback_target_ids(own, target.secret.source))
+    kept |= _retained_version_ids(own, target, retain) - destroyed
+    kept |= _newest_good_version_ids(target)
+    # A generation stays until it is labelled as expired or revoked. For example, only its Docker
+    # secret tells the bridge that it still has to rotate a static role.
+    kept.update(v.id for v in target.mirrors if v.leased and not v.leased.ended)
+    if retain.versions > 1:
+        # Newer versions that are deleted in Vault must not push out what `rollback` would choose.
+        former = default_rollback_target(target.mirrors, facts_of=target.facts_of)
+        if former:
+            kept.add(former.id)
+    return kept
 
 
 def _newest_good_version_ids(target: SecretTarget) -> set[str]:
@@ -122,27 +142,6 @@ def _newest_good_version_ids(target: SecretTarget) -> set[str]:
     served = [version for version in good if version.counts_as_working]
     newest = good[:1] + served[:1]
     return {v.id for v in newest if is_usable(v, HandoutPurpose.ROLLOUT, target.facts_of(v))}
-
-
-def _default_rollback_target_ids(target: SecretTarget, retain: Retain) -> set[str]:
-    """Return a set with the id of the version that ``rollback`` would choose, to keep that version.
-
-    Otherwise it could be pruned while newer versions that are deleted in Vault count towards
-    ``retain.versions``. The set is empty if that setting keeps only one version.
-    """
-    if retain.versions <= 1:
-        return set()
-    former = default_rollback_target(target.mirrors, facts_of=target.facts_of)
-    return {former.id} if former else set()
-
-
-def _valid_generation_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the generations that are not yet labelled as expired or revoked.
-
-    They must not be pruned. For example, a static role's former password works until the bridge
-    rotates the role. Only the generation's Docker secret tells the bridge that it still has to.
-    """
-    return {version.id for version in target.mirrors if version.leased and not version.leased.ended}
 
 
 def _file_removals_of_destroyed_versions(
@@ -206,21 +205,12 @@ def _unneeded_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> l
     """Return the versions that are safe to remove, in the given order.
 
     A version is left out while a spec, a previous spec, an open rollout or an unfinished task needs
-    it (I1). It is also left out if it is hand-made and not in Vault, or its lease may still be
-    valid.
+    it (I1). It is also left out if it is hand-made and not in Vault, or its lease or certificate
+    may still be valid. Only the version's labels have the id that is needed to revoke that.
     """
     needed = swarm.needed_secret_ids
     versions = (v for v in versions if v.removed or not v.identity.is_hand_made)
-    return [v for v in versions if v.id not in needed and not _may_have_valid_lease(v)]
-
-
-def _may_have_valid_lease(version: SecretVersion) -> bool:
-    """Return whether a version has a lease or certificate that may still be valid.
-
-    Only the version's labels record the lease id or serial number. The bridge needs that to check
-    or revoke the credential, so the version must not be pruned.
-    """
-    return version.leased is not None and version.leased.is_tracked
+    return [v for v in versions if v.id not in needed and not (v.leased and v.leased.is_tracked)]
 
 
 def _is_too_early_to_prune(target: SecretTarget, swarm: SwarmView) -> bool:
@@ -257,28 +247,10 @@ def _retained_version_ids(
     sound = [v for v in usable if not (v.quarantined or v.has_failed)]
     kept: set[str] = set()
     for group in (versions, usable, sound):
-        kept.update(version.id for version in _newest_versions(group, retain.versions))
+        # A Vault version that was mirrored twice counts once.
+        newest = list(dict.fromkeys(version.identity for version in group))[: retain.versions]
+        kept.update(version.id for version in group if version.identity in newest)
     return frozenset(kept)
-
-
-def _newest_versions(versions: Sequence[SecretVersion], count: int) -> Sequence[SecretVersion]:
-    """Return the ``count`` newest versions. A Vault version that was mirrored twice counts once."""
-    if len(versions) <= count:
-        return versions
-    identities = list(dict.fromkeys(version.identity for version in versions))[:count]
-    return [version for version in versions if version.identity in identities]
-
-
-def _remove_version_action(target: SecretTarget, version: SecretVersion, why: str) -> RemoveSecret:
-    secret = target.secret
-    return RemoveSecret(
-        secret=secret.name,
-        secret_id=version.id,
-        docker_name=version.docker_name,
-        reason=Reason.OUTDATED,
-        why=why,
-        prunes=secret.source,
-    )
 
 
 def why_still_needed(versions: Collection[SecretVersion], swarm: SwarmView) -> str:

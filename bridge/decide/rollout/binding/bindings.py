@@ -193,10 +193,9 @@ class Binding:
         steps: Steps = (),
     ) -> Hold:
         """Return a ``Hold`` that names this secret and service; it can also serve as a notice."""
-        name, service_name = self.name, self.service.name
         return Hold(
-            secret=name,
-            service=service_name,
+            secret=self.name,
+            service=self.service.name,
             reason=reason,
             message=message,
             waits=waits,
@@ -239,10 +238,11 @@ def bindings_by_service(
             version.quarantined or version.failure_cleared_at for version in target.mirrors
         )
         for service in _services_that_use_secret_or_are_listed(unlisted_ids, listed, swarm):
+            entries = listed.get(service.name, ())
             files = service_files_of(
                 service,
                 secret.name,
-                listed.get(service.name, ()),
+                entries,
                 own_ids if service.name in listed else unlisted_ids,
                 swarm,
                 unmapped,
@@ -251,7 +251,6 @@ def bindings_by_service(
                 owners=context.hand_made_name_owners,
             )
             binding = _make_binding(service, target, own, files, swarm, secret.name in apply_fields)
-            entries = listed.get(service.name, ())
             binding = _with_alias_fields_set(
                 _with_hold_if_guard_would_refuse(binding, entries, context), context
             )

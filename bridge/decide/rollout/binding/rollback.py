@@ -288,10 +288,10 @@ def rollback_target(
     The first rule that finds a rollback target decides. If the service must leave a quarantined
     version and has nowhere to go, the ``Rollback`` has no target.
     """
-    block, mark = (
-        current.blocked_rollout_to(service.id),
-        _quarantine_requiring_rollback(current, service, target),
-    )
+    block = current.blocked_rollout_to(service.id)
+    mark = current.quarantine_for(service.id)
+    if mark and current.id in target.ids_quarantined_by_adoption(service.id):
+        mark = None  # somebody has given the service this version on purpose
     if mark is None and (failure := _failure_elsewhere_to_avoid(service, current, swarm)):
         record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
         case = _RollbackInput(service, target, current, swarm, record)
@@ -329,8 +329,16 @@ def _rollback_from_blocked_or_quarantined_version(
 
 def _without_withheld_versions(case: _RollbackInput) -> _RollbackInput:
     """Add the withheld versions to the ids in ``ended``, which the rules skip (I15)."""
-    ended = case.target.ended | _withheld_version_ids(case)
-    return replace(case, target=replace(case.target, ended=ended))
+    service_id, target, current = case.service_id, case.target, case.current
+    others = (version for version in target.all_versions if version != current)
+    ids = {v.id for v in others if withholding_cause(v, HandoutPurpose.ROLLBACK, case.facts_of(v))}
+    wanted = target.suspect_version_to_try(service_id) or target.version_for_service(service_id)
+    if wanted and wanted.id in ids:
+        # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
+        ids |= {
+            v.id for v in target.mirrors if current.order < v.order and not v.is_quarantined_for_all
+        }
+    return replace(case, target=replace(target, ended=target.ended | ids))
 
 
 def _failure_elsewhere_to_avoid(
@@ -363,16 +371,6 @@ def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str)
     return Rollback(why)
 
 
-def _quarantine_requiring_rollback(
-    current: SecretVersion, service: Service, target: SecretTarget
-) -> Quarantine | None:
-    """Return the quarantine that forces the service to leave its present version, if any."""
-    mark = current.quarantine_for(service.id)
-    if mark and current.id in target.ids_quarantined_by_adoption(service.id):
-        return None  # somebody has given the service this version on purpose
-    return mark
-
-
 def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> bool:
     """Return whether a rollback moves running tasks to a credential that is about to expire.
 
@@ -383,20 +381,6 @@ def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> b
         return False
     tasks = case.swarm.tasks_by_service.get(case.service_id, ())
     return any(task.running and case.current.id in task.secret_ids for task in tasks)
-
-
-def _withheld_version_ids(case: _RollbackInput) -> set[str]:
-    """Return the ids of the versions to which a service may not be rolled back."""
-    service_id, target, current = case.service_id, case.target, case.current
-    others = (version for version in target.all_versions if version != current)
-    ids = {v.id for v in others if withholding_cause(v, HandoutPurpose.ROLLBACK, case.facts_of(v))}
-    wanted = target.suspect_version_to_try(service_id) or target.version_for_service(service_id)
-    if wanted and wanted.id in ids:
-        # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
-        ids |= {
-            v.id for v in target.mirrors if current.order < v.order and not v.is_quarantined_for_all
-        }
-    return ids
 
 
 def _rollback_from_first_matching_rule(
