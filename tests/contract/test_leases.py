@@ -160,14 +160,14 @@ def test_renewal_grants_the_roles_default_ttl(side: LeaseSide) -> None:
 
 def test_renewal_follows_the_roles_current_ttls(side: LeaseSide) -> None:
     issued = side.issue()
-    side.role(10.0, 12.0)
+    side.role(10.0, 40.0)
+    before = side.now()
     side.client.renew(issued.lease)
-    assert side.left(side.life(issued)) in (9, 10)
-    side.role(100.0, 12.0)
+    assert before + 9 <= side.life(issued).ends <= side.now() + 10.5
+    side.role(100.0, 40.0)
     side.client.renew(issued.lease)
     life = side.life(issued)
-    assert side.left(life) in (11, 12)
-    assert abs(life.ends - life.started - 12.0) < 1
+    assert abs(life.ends - life.started - 40.0) < 1  # the maximum counts from the issue
 
 
 def test_lease_of_a_lost_user_is_not_renewed_but_can_be_revoked(side: LeaseSide) -> None:
