@@ -310,6 +310,7 @@ def _unconverged(lab: Lab, version: str) -> int:
             task
             for task in tasks
             if task["ServiceID"] == service["ID"] and task["Status"]["State"] in LIVE_STATES
+            if task["DesiredState"] != "shutdown"
         ]
         good = [t for t in alive if wanted in _ids(t["Spec"]) and t["Status"]["State"] == "running"]
         count += not (good and len(good) == len(alive))

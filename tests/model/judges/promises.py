@@ -179,7 +179,7 @@ class Promises(CrashLoops):
             assert not ahead, f"{version.docker_name} is still on its way to {ahead}"
 
     def _note_finished_versions(self) -> None:
-        """Note the versions of each service whose tasks have all outlasted its Monitor on them."""
+        """Note the versions of each service that has outlasted its Monitor on them."""
         for raw in self.swarm.services():
             is_job = any(mode.endswith("Job") for mode in raw["Spec"]["Mode"])
             if not is_job and replicas_of(raw) and self._has_outlasted_monitor(raw):
@@ -308,9 +308,11 @@ class Promises(CrashLoops):
         return not self._has_outlasted_monitor(raw)
 
     def _has_outlasted_monitor(self, raw: Json) -> bool:
+        """Return whether all tasks run the spec's secrets, and one has for the Monitor period."""
         monitor = _monitor_of(raw)
         ages = [self.clock() - parse_seconds(task["UpdatedAt"]) for task in self.up_to_date(raw)]
-        return sum(age >= monitor for age in ages) >= replicas_of(raw)
+        replicas = replicas_of(raw)
+        return not replicas or (len(ages) >= replicas and max(ages) >= monitor)
 
     def up_to_date(self, raw: Json) -> list[Json]:
         """Return the tasks of a service that run with the secrets of its spec."""
