@@ -48,7 +48,7 @@ poll:
   # trigger: {mount: secret, path: bridge-trigger}   # read every second; a write to this path starts a poll
 
 rollout:
-  max_in_flight: 5          # how many services are updated at the same time
+  # max_in_flight: 5        # how many services are updated at the same time; by default 5, or 25% if that is more
   start_with_one: true      # a new version goes to one service first
   settle: 0s                # wait this long for further changes, to roll them out in one update
   settle_max: 5m            # the longest delay that `settle` may cause

@@ -254,13 +254,20 @@ def _build_desired_state(
     verify: tuple[Probe, ...],
     rules: tuple[ServiceRule, ...],
 ) -> Desired:
-    rollout, in_flight = document.rollout, document.rollout.max_in_flight
+    rollout = document.rollout
+    match in_flight := rollout.max_in_flight:
+        case None:
+            count, share = 5, 0.25
+        case int():
+            count, share = in_flight, 0.0
+        case _:
+            count, share = 1, in_flight
     return Desired(
         instance=document.instance,
         secrets=secrets,
         rollout=Rollout(
-            max_in_flight=in_flight if isinstance(in_flight, int) else 1,
-            part_in_flight=in_flight if isinstance(in_flight, float) else 0.0,
+            max_in_flight=count,
+            part_in_flight=share,
             starts_with_one=rollout.start_with_one,
             waves=_build_waves(rollout),
             settle=rollout.settle,

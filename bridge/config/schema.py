@@ -326,14 +326,15 @@ class Window(Model):
 class Rollout(Model):
     """How services are updated to a new version."""
 
-    max_in_flight: InFlight = 5
+    max_in_flight: InFlight | None = None
     """How many services are updated at the same time. A percentage such as `25%` refers to the
-    services whose secrets are being rolled out, and means at least one. The next service starts
-    once one has converged, without waiting for `bake`: use `canary` or `waves` for that.
+    services that are being rolled, and means at least one. The default is 5, or 25% if that is
+    more. The next service starts once all tasks of one run the new version, and one task has done
+    so for the service's `monitor` period. To wait for `bake`, use `canary` or `waves`.
     """
     start_with_one: bool = True
-    """Whether only one service at a time gets a new version, until one has finished its update and
-    runs a task on it. After that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
+    """Whether only one service at a time gets a new version, until all tasks of one run it. After
+    that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
     """
     settle: Duration = 0.0
     """How long to wait for further changes, so that they are rolled out in one update."""

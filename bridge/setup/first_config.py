@@ -139,7 +139,7 @@ _REST = """\
 rollout:
   on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
                             # so that it runs again only at the next deploy (default: hold)
-#   max_in_flight: 5        # how many services are updated at the same time, after the first
+#   max_in_flight: 5        # services updated at the same time (default: 5, or 25% if that is more)
 #   bake: 30s               # how long all tasks must stay up; one must outlast its health check
 #   timeout: 10m            # a rollout fails after this long without progress
 #   on_failure: service     # roll back only the service that failed; `all` rolls back every service

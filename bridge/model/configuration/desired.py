@@ -431,9 +431,8 @@ class Rollout:
     ``config/schema.py`` has the defaults that users get.
 
     Attributes:
-        max_in_flight: The maximum number of services whose rollout has started but not converged.
-        part_in_flight: That limit as a fraction of the affected services; 0 to use
-            ``max_in_flight``.
+        max_in_flight: The maximum number of services whose tasks are being replaced.
+        part_in_flight: That limit as a fraction of the affected services, if that is more.
         waves: The rollout order for secrets without their own ``waves``.
         settle: The time for which a rollout waits after a change in Vault, so that several changes
             in a row cause only one rollout.
@@ -523,9 +522,7 @@ class Rollout:
         Args:
             concerned: The number of services that use a secret which is being rolled out.
         """
-        if not self.part_in_flight:
-            return self.max_in_flight
-        return max(1, int(concerned * self.part_in_flight + 1e-9))
+        return max(self.max_in_flight, int(concerned * self.part_in_flight + 1e-9))
 
 
 @dataclass(frozen=True, slots=True)

@@ -106,8 +106,8 @@ class RolloutStatus:
         lacks_tasks: Whether fewer tasks run the current spec than desired.
         unhealthy: Whether its tasks or its verification fail, even if its secrets report another
             reason first.
-        in_flight: Whether it counts towards ``max_in_flight``, the limit on services that are
-            updated at once (I7).
+        in_flight: Whether its update is unfinished. It then counts towards ``max_in_flight`` (I7),
+            until the scheduler finds that all its tasks are replaced.
         baked_at: When its current tasks will have baked; None unless they have converged.
         resting: The number of slots in which a worker is between two regular runs.
         down_after: The secrets whose update began the service's present outage.

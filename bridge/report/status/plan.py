@@ -89,7 +89,7 @@ def concurrency_sentence(forecast: Forecast, max_in_flight: int) -> str:
     if forecast.counts["roll"] <= max_in_flight:
         return ""
     at_once = counted(max_in_flight, "service")
-    return f"At most {at_once} at a time: the next one starts when Swarm has completed an update."
+    return f"At most {at_once} at a time: the next one starts when all tasks of one are replaced."
 
 
 def _first_service_sentence(forecast: Forecast) -> str:

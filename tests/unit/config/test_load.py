@@ -49,6 +49,7 @@ def test_the_example_is_accepted() -> None:
     assert configuration.warnings == ()
     assert configuration.desired.rollout == Rollout(
         max_in_flight=5,
+        part_in_flight=0.25,
         starts_with_one=True,
         skips_unchanged=True,
         settle=0,

@@ -59,7 +59,7 @@ def test_piped_plan_has_one_line_for_each_change() -> None:
     ]
     assert "Plan: 1 to create, 3 to roll." in lines
     assert (
-        "At most 1 service at a time: the next one starts when Swarm has completed an update."
+        "At most 1 service at a time: the next one starts when all tasks of one are replaced."
         in lines
     )
     assert max(map(len, lines)) > 80
