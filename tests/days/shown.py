@@ -72,6 +72,7 @@ class Sidecar(Bench):
                 guesses_workers=guesses_workers,
                 starts_with_one=not one_at_a_time,
                 max_in_flight=1 if one_at_a_time else 5,
+                part_in_flight=0.0 if one_at_a_time else 0.25,
             ),
         )
 

@@ -31,16 +31,9 @@ def estimated_seconds_for_all_rollouts(
     turns = _Turns(swarm, rollout.max_services_in_flight(len(rolls)), followers)
     duration = 0.0
     for wave in group_by_key((roll.wave, roll) for roll in rolls).values():
-        baked_at = 0.0
-        for service, settled_at in turns.play(wave):
-            # The bake begins with the last task, while Swarm's update is still unfinished.
-            bake = rollout.bake
-            if service.desired_tasks and not service.is_job:
-                bake = rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
-            baked_at = max(
-                baked_at, settled_at + max(0.0, bake - _seconds_after_last_task(service))
-            )
-        duration += baked_at
+        duration += max(
+            start + _seconds_until_baked(service, rollout) for service, start in turns.play(wave)
+        )
     return duration
 
 
@@ -55,22 +48,22 @@ class _Turns:
         self._finished: set[str] = set()
 
     def play(self, wave: Sequence[Change]) -> Iterator[tuple[Service, float]]:
-        """Yield each service of a wave, with the second at which its update has finished."""
+        """Yield each service of a wave, with the second at which its update starts."""
         waiting = list(wave)
         in_flight: list[tuple[float, str, Change]] = []
         now = 0.0
         while waiting or in_flight:
             if len(in_flight) < self._max_in_flight and (roll := self._take_next(waiting)):
-                seconds = _estimated_update_seconds(self._swarm.service_by_id[roll.id])
-                heapq.heappush(in_flight, (now + seconds, roll.id, roll))
+                service = self._swarm.service_by_id[roll.id]
+                heapq.heappush(in_flight, (now + _seconds_in_flight(service), roll.id, roll))
                 self._updating.update(roll.secrets)
+                yield service, now
                 continue
             now, service_id, roll = heapq.heappop(in_flight)
             service = self._swarm.service_by_id[service_id]
             self._updating.subtract(roll.secrets)
             if service.desired_tasks and not service.is_job:
                 self._finished.update(roll.secrets)
-            yield service, now
 
     def _take_next(self, waiting: list[Change]) -> Change | None:
         """Remove and return the first update that need not wait for a first service."""
@@ -83,22 +76,38 @@ class _Turns:
         return None
 
 
-def _estimated_update_seconds(service: Service) -> float:
+def _seconds_in_flight(service: Service) -> float:
     """Estimate for how many seconds a service's update counts towards ``max_in_flight``."""
     if service.is_job or not service.desired_tasks:
         return _TASKLESS_UPDATE_SECONDS
-    latest = service.update_completed - service.update_started
-    if service.update == UpdateState.COMPLETED and latest >= service.monitor:
-        return latest  # an update shorter than the monitor period would have replaced no task
+    first, last = _seconds_until_first_and_last_task(service)
+    return max(first + service.monitor, last)
+
+
+def _seconds_until_baked(service: Service, rollout: Rollout) -> float:
+    """Estimate the seconds from the start of a service's update to the end of bake and proof."""
+    if service.is_job or not service.desired_tasks:
+        return _TASKLESS_UPDATE_SECONDS + rollout.bake
+    first, last = _seconds_until_first_and_last_task(service)
+    proved = first + rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
+    # The bake begins with the last task, but does not end before Swarm's update.
+    return max(proved, last + rollout.bake, last + _seconds_after_last_task(service))
+
+
+def _seconds_until_first_and_last_task(service: Service) -> tuple[float, float]:
+    """Estimate the seconds from the start of an update until its first and its last task run."""
     batches = ceil(service.desired_tasks / (service.parallelism or service.desired_tasks))
-    start = _TASK_REPLACEMENT_SECONDS + service.first_probe_delay
-    return batches * start + (batches - 1) * service.delay + _seconds_after_last_task(service)
+    delays = (batches - 1) * service.delay
+    latest = service.update_completed - service.update_started
+    start = (latest - delays - _seconds_after_last_task(service)) / batches
+    if service.update != UpdateState.COMPLETED or start <= 0:
+        # The latest update, if there is one, has replaced no task.
+        start = _TASK_REPLACEMENT_SECONDS + service.first_probe_delay
+    return start, batches * start + delays
 
 
 def _seconds_after_last_task(service: Service) -> float:
     """Return the seconds from an update's last running task until Swarm calls it completed."""
-    if service.is_job or not service.desired_tasks:
-        return 0.0
     # Swarm waits for `delay` after the last task too. Then it watches the tasks for `monitor`,
     # which it lengthens to outlast the delay.
     if service.delay >= service.monitor:

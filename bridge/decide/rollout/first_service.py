@@ -1,7 +1,7 @@
 """``rollout.start_with_one``: one service at a time gets a version, until one has finished.
 
 Say that ten services are due for `db_v2`. `api` is updated alone, so a typo reaches only `api`.
-Once Swarm has completed that update, ``max_in_flight`` alone limits the other nine.
+Once `api` has given up its place, ``max_in_flight`` alone limits the other nine.
 
 Unlike a canary, the first service is not chosen, and nobody waits for its bake. A service waits
 only for an update that is in flight, never for one that is merely due. So two services cannot wait
@@ -75,10 +75,10 @@ class FirstServices:
 
 
 def _has_finished_update_to(version: SecretVersion, rollout: ServiceRollout) -> bool:
-    """Return whether a service that is not in flight is baking on a version, with a task up."""
+    """Return whether a service that is not in flight has finished its update, with a task up."""
     service, status = rollout.service, rollout.status
-    if status.phase != Phase.BAKING or status.in_flight or service.is_job:
+    if status.phase not in (Phase.PROGRESSING, Phase.BAKING) or service.is_job:
         return False
-    if version.is_quarantined_for(service.id):
+    if version.is_quarantined_for(service.id) or rollout.history.is_down():
         return False
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)

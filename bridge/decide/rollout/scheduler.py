@@ -5,7 +5,8 @@ rollback of `pay` does not, because a repair waits only for other repairs. Repla
 credential is queued as a repair too.
 
 The limit protects healthy tasks. So a service that is down is updated at once, and its repair does
-not count towards the limit.
+not count towards the limit. A service whose tasks all run the new version gives up its place
+without waiting for Swarm to call the update completed.
 
 With ``start_with_one``, an update of a service that works may also wait although a place is free:
 see ``first_service.py``.
@@ -27,7 +28,7 @@ from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import PAUSED
+from bridge.model.swarm.service import PAUSED, UpdateState
 
 LOST_WRITE_WINDOW = 20.0
 """Seconds for which a write whose answer was lost may still take effect (observed: 10 to 16)."""
@@ -189,8 +190,8 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
 def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
     """Return how many services may be updated at the same time.
 
-    ``max_in_flight`` may be a percentage of the services that a rollout concerns. In that case,
-    also set ``counts_towards_limits`` on those services.
+    The limit may be a share of the services that a rollout concerns, as it is by default. In that
+    case, also set ``counts_towards_limits`` on those services.
     """
     concerned = (
         list(filter(_counts_towards_max_in_flight_percentage, rollouts))
@@ -217,7 +218,8 @@ def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context)
     in_flight = set()
     for rollout in rollouts:
         unwritten_failure = rollout.status.changes and rollout.verdict_pending
-        if not (rollout.status.in_flight or unwritten_failure or rollout.service.id in unanswered):
+        is_replacing_tasks = rollout.status.in_flight and not _has_replaced_its_tasks(rollout)
+        if not (is_replacing_tasks or unwritten_failure or rollout.service.id in unanswered):
             continue
         # An ordinary rollout that takes a service down keeps counting until it has a verdict.
         if not (_is_running_update_a_repair(rollout) and rollout.history.is_down()):
@@ -225,19 +227,41 @@ def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context)
     return in_flight
 
 
-def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
-    """Return whether the service is part of the total if ``max_in_flight`` is a percentage.
+def _has_replaced_its_tasks(rollout: ServiceRollout) -> bool:
+    """Return whether all tasks run the update, and one has done so for the ``monitor`` period.
 
-    It is if it needs an update, or if its version is still being rolled out and is not yet good.
+    Swarm calls the update completed only after a further ``delay`` and ``monitor``, but stops no
+    more tasks in that time. If a task fails meanwhile, the service takes its place again.
     """
+    service, progress, watch = rollout.service, rollout.observed.progress, rollout.observed.watch
+    if service.torn or service.update not in (UpdateState.UPDATING, UpdateState.COMPLETED):
+        return False
+    if progress.lacks_tasks or progress.stale or progress.failed or watch.vanished:
+        return False
+    running = [task for task in progress.starts.tasks if task.running]
+    # An update that leaves an alias or changes a file's mode replaces tasks that have the version.
+    if not running or any(task.created < service.update_started for task in running):
+        return False
+    return min(watch.up_since.values()) + service.monitor <= rollout.context.now
+
+
+def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
+    """Return whether the service is part of the total of which the limit may be a share.
+
+    It is if it waits for an update, or has had one to a version that is not yet good. Services that
+    are held or keep their tasks do not count, or they would widen the rollouts of other secrets.
+    """
+    service_id = rollout.service.id
+    held = {hold.secret for hold in rollout.holds if not hold.waits}
     for binding in rollout.bindings.values():
-        if binding.swap:
+        if binding.swap and binding.name not in held:
             return True
         wanted = binding.wanted
         if (
             wanted
             and not wanted.is_rollout_complete
-            and not wanted.is_unproved_for_lack_of_tasks(rollout.service.id)
+            and wanted.service_updated_at(service_id) is not None
+            and not wanted.is_unproved_for_lack_of_tasks(service_id)
         ):
             return True  # the version is still being rolled out
     return False

@@ -109,6 +109,11 @@ def test_an_update_takes_as_long_as_the_latest_or_is_guessed(
     assert _duration(1, Rollout(bake=0.0), **service) == seconds
 
 
+def test_the_next_service_follows_the_last_task_and_not_the_wait_after_it() -> None:
+    turn = 2 + 10 + 2
+    assert _duration(3, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 3 * turn + 30
+
+
 def test_the_bake_overlaps_the_wait_after_the_last_task() -> None:
     assert _duration(1, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 2 + 10 + 2 + 30
 

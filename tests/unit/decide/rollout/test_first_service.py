@@ -14,6 +14,7 @@ from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
+from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions.labels import GOOD, RETIRING, REVOKE_AT_ONCE, ROLL
 from bridge.report.status.plan import plan_markdown
@@ -62,15 +63,17 @@ def rolled(plan):
     return "".join(roll.service_name for roll in actions_of(plan, RollService))
 
 
-def test_one_service_and_then_five_go_with_the_file_of_init_and_without_the_section(tmp_path):
+def test_by_default_one_service_goes_and_then_five_or_a_quarter(tmp_path):
     def rollout_of(text):
         (tmp_path / "bridge.yaml").write_text(text)
         rollout = load(str(tmp_path / "bridge.yaml"), {}).desired.rollout
-        return rollout.starts_with_one, rollout.max_in_flight
+        return rollout.starts_with_one, *map(rollout.max_services_in_flight, (1, 10, 23, 24, 100))
 
     text = config_text(Answers(address="https://vault"))
-    assert rollout_of(text) == (True, 5)
-    assert rollout_of(text[: text.index("rollout:")]) == (True, 5)
+    bare = text[: text.index("rollout:")]
+    assert rollout_of(text) == rollout_of(bare) == (True, 5, 5, 5, 6, 25)
+    assert rollout_of(bare + "rollout: {max_in_flight: 5}") == (True, 5, 5, 5, 5, 5)
+    assert rollout_of(bare + "rollout: {max_in_flight: 25%}") == (True, 1, 2, 5, 6, 25)
 
 
 def test_the_key_invalidates_a_plan_file():
@@ -100,6 +103,47 @@ def test_the_others_follow_after_the_monitor_period_and_before_the_bake_ends():
     world = rotation(service_of("a", "db_v2", monitor=5.0), labels=under_way("a"))
     assert rolled(after(DESIRED, world, 0, 4)[0]) == ""
     assert rolled(after(DESIRED, world, 0, 4, 6)[0]) == "bcd"
+
+
+def updating(*tasks, **spec):
+    """Return a world in which Swarm updates `a`, with two replicas that have these tasks."""
+    usual = {"update": UpdateState.UPDATING, "update_started": NOW - 20, "desired_tasks": 2}
+    first = service_of("a", "db_v2", monitor=5.0, **(usual | spec))
+    own = [
+        task_of(first, name, number=n, slot=n % 2 + 1, created=NOW - age, seen=NOW - age, **more)
+        for n, (name, age, more) in enumerate(tasks)
+    ]
+    return rotation(first, labels=under_way("a"), tasks=own)
+
+
+SEASONED, FRESH = ("db_v2", 15, {}), ("db_v2", 0, {})
+STOPPING = ("db_v1", 99, {"desired_state": "shutdown"})
+CRASHED = ("db_v2", 18, {"state": "failed", "desired_state": "shutdown", "exit_code": 1})
+
+
+@pytest.mark.parametrize(
+    ("world", "followers"),
+    [
+        (updating(SEASONED, FRESH), "bcd"),
+        (updating(SEASONED, FRESH, STOPPING), "bcd"),
+        (updating(SEASONED, FRESH, STOPPING, update=UpdateState.COMPLETED), "bcd"),
+        (updating(("db_v2", 4, {}), FRESH), ""),
+        (updating(SEASONED, ("db_v2", 0, {"state": "starting"})), ""),
+        (updating(SEASONED, FRESH, ("db_v1", 99, {})), ""),
+        (updating(SEASONED, FRESH, CRASHED), ""),
+        (updating(SEASONED, ("db_v2", 99, {})), ""),  # the update has yet to replace that task
+        (updating(SEASONED, FRESH, torn=True), ""),
+    ],
+)
+def test_the_others_follow_once_all_tasks_run_and_one_has_for_the_monitor_period(world, followers):
+    assert rolled(plan_of(DESIRED, world)) == followers
+
+
+def test_a_service_gives_up_its_place_at_that_moment_without_the_key_too():
+    desired = replace(DESIRED, rollout=Rollout(max_in_flight=1))
+    world = updating(("db_v2", 3, {}), FRESH)
+    assert rolled(after(desired, world, 0, 1)[0]) == ""
+    assert rolled(after(desired, world, 0, 1, 2)[0]) == "b"
 
 
 def test_a_new_leader_knows_from_the_record_that_a_service_has_finished():
@@ -192,6 +236,15 @@ def two_secrets(**has):
 )
 def test_each_version_has_its_own_first_service_and_an_update_waits_for_all(has, first):
     assert rolled(plan_of(*two_secrets(**has))) == first
+
+
+def test_the_services_of_a_paused_secret_widen_no_other_rollout():
+    has = {f"{secret}{number}": secret for secret in ("db", "key") for number in range(8)}
+    desired, world = two_secrets(**has)
+    desired = replace(desired, rollout=Rollout(part_in_flight=0.25))
+    assert len(actions_of(plan_of(desired, world), RollService)) == 4
+    paused = replace(world.swarm, pauses={"key": Pause(PATH_CREATED, "an operator")})
+    assert rolled(plan_of(desired, replace(world, swarm=paused))) == "db0db1"
 
 
 def forecast_of(desired, world):
