@@ -1,8 +1,9 @@
 """Measures the rotation of one secret in ten services that have the README's settings.
 
-The bridge runs with the ``rollout`` that `init` writes, and reads the path every second. It rolls
-out a good value, and then a typo while a client asks all services. The control is
-``docker service update``, typed for one of the same services after the other. It takes 7 minutes.
+The bridge runs with the ``rollout`` that `init` writes, and with the default poll. It rolls out a
+good value, which is written at several phases of that poll, and then a typo while a client asks all
+services. The control is ``docker service update``, typed for one of the same services after the
+other. It takes 13 minutes.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from statistics import mean
 
 import yaml
 
@@ -23,8 +25,7 @@ from bridge.model.text.times import parse_seconds
 from bridge.setup.first_config import Answers, config_text
 from tests.bench.subject import vault_as_init_writes
 from tests.bench.zero_downtime import SERVER, Figures, overlay_network, running_client
-from tests.support.fakes import Json
-from tests.support.lab import Lab
+from tests.support.lab import BridgeProcess, Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
@@ -32,6 +33,9 @@ from tests.support.vault import VaultServer
 _NANO = 1_000_000_000
 _AFTERMATH = 40
 """Seconds after a failure in which a further service would have had its turn."""
+
+POLL = 30
+"""Seconds between two reads of a path at rest."""
 
 REPLICAS = 2
 UPDATE = {"Order": "start-first", "Delay": 10 * _NANO, "Monitor": 5 * _NANO}
@@ -85,23 +89,44 @@ def _exit_code_of_wait(lab: Lab) -> int:
     ).returncode
 
 
-def by_bridge(lab: Lab, names: Sequence[str], rollout: Json) -> tuple[float, str]:
-    """Return the seconds until all tasks have a new value, and a line with the other figures."""
-    lab.settings(vault=vault_as_init_writes(lab), rollout=rollout, poll={}, retain={})
+def _latest_mirrored_at(bridge: BridgeProcess) -> float:
+    return parse_seconds(bridge.lines("mirrored")[-1]["timestamp"])
+
+
+def by_bridge(lab: Lab, names: Sequence[str], phases: int) -> float:
+    """Return the mean seconds from a write until all tasks have it, over phases of the poll."""
+    lab.settings(vault=vault_as_init_writes(lab), rollout=AS_INIT_WRITES, poll={}, retain={})
+    bridge = lab.start()
+    bridge.wait_for("leads")
+    time.sleep(POLL / 3)
+    # The polls have a random slot. A write of the same value shows it, and restarts no task.
+    lab.vault.write(lab.mount, "db", password=lab.swarm.read(lab.name(names[0]), "db")[0])
+    bridge.wait_for("mirrored")
+    slot = _latest_mirrored_at(bridge)
+    seconds = []
+    for number in range(phases):
+        time.sleep((slot + POLL * (number + 0.5) / phases - time.time()) % POLL)
+        seconds.append(_rotate(lab, names, bridge))
+    assert bridge.stop() == 0
+    return mean(seconds)
+
+
+def _rotate(lab: Lab, names: Sequence[str], bridge: BridgeProcess) -> float:
+    """Return the seconds from a write until all tasks have it, and print the other figures."""
+    written = time.time()
     lab.rotate("db")
     estimate = lab.json("plan", code=None)["estimated_seconds"]
-    bridge = lab.start()
-    bridge.wait_for("mirrored")
-    began = parse_seconds(bridge.lines("mirrored")[0]["timestamp"])
     assert _exit_code_of_wait(lab) == Exit.DONE
-    confirmed = time.time() - began
-    first = bridge.lines("rolling")[0]["service"].removeprefix(lab.prefix)
-    assert bridge.stop() == 0
-    return _seconds_until_all_have_it(lab, names, began), (
-        f"the first service after {_seconds_until_all_have_it(lab, [first], began):.0f} s;"
-        f" `wait` exited after {confirmed:.0f} s, and `plan` had estimated {estimate} s,"
-        f" {estimate / confirmed - 1:+.0%}"
+    mirrored = _latest_mirrored_at(bridge)
+    confirmed = time.time() - mirrored
+    seconds = _seconds_until_all_have_it(lab, names, written)
+    print(
+        f"  {seconds:.0f} s, of which the poll took {mirrored - written:.0f} s;"
+        f" `wait` exited {confirmed:.0f} s after the poll, and `plan` had estimated {estimate} s,"
+        f" {estimate / confirmed - 1:+.0%}; load {os.getloadavg()[0]:.1f}",
+        flush=True,
     )
+    return seconds
 
 
 def with_a_typo(lab: Lab, names: Sequence[str]) -> str:
@@ -144,16 +169,9 @@ def main() -> None:
     """Measure, and print a line for each way to rotate."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--services", type=int, default=10)
-    parser.add_argument(
-        "--one-at-a-time",
-        action="store_true",
-        help="also one service at a time: 36 s more for each",
-    )
+    parser.add_argument("--phases", type=int, default=3, help="writes, spread over the poll")
     options = parser.parse_args()
     names = [f"api{number}" for number in range(options.services)]
-    settings = {"as `init` writes": AS_INIT_WRITES}
-    if options.one_at_a_time:
-        settings["one at a time"] = {"max_in_flight": 1}
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
@@ -162,13 +180,12 @@ def main() -> None:
         vault.start()
         with closing(Lab(directory.path, swarm, vault)) as lab, overlay_network(lab) as net:
             _deploy(lab, names, net)
-            results = {title: by_bridge(lab, names, keys) for title, keys in settings.items()}
-            typo = with_a_typo(lab, names)
+            print("by the bridge, from the write until all tasks have the value:")
+            seconds = by_bridge(lab, names, options.phases)
+            print(f"a typo: {with_a_typo(lab, names)}", flush=True)
             control = by_hand(lab, names)
-    print(f"by hand: all tasks have the value after {control:.0f} s")
-    for title, (seconds, details) in results.items():
-        print(f"{title}: {seconds:.0f} s, {seconds / control:.2f} x; {details}")
-    print(f"a typo: {typo}")
+    print(f"by hand: {control:.0f} s; load {os.getloadavg()[1]:.1f}")
+    print(f"the bridge's mean: {seconds:.0f} s, {seconds / control:.2f} x")
 
 
 if __name__ == "__main__":
