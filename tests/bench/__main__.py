@@ -25,6 +25,8 @@ PARTS = {
     "guard_reads": "the guard's own reads",
     "turns": "many services, at once and in turn",
     "advised": "ten services with the README's settings, against the same by hand",
+    "hundred": "the same with a hundred services; without servers",
+    "commands": "the commands, the page and the metrics, with 10 to 1,000 secrets",
     "zero_downtime": "failed requests during a rotation",
     "dual_validity": "failed logins during a rotation",
     "deploys": "task starts in a stack with an alias",

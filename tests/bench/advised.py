@@ -3,7 +3,7 @@
 The bridge runs with the ``rollout`` that `init` writes, and with the default poll. It rolls out a
 good value, which is written at several phases of that poll, and then a typo while a client asks all
 services. The control is ``docker service update``, typed for one of the same services after the
-other. It takes 13 minutes.
+other. It takes 15 minutes.
 """
 
 from __future__ import annotations
@@ -25,14 +25,18 @@ from bridge.model.text.times import parse_seconds
 from bridge.setup.first_config import Answers, config_text
 from tests.bench.subject import vault_as_init_writes
 from tests.bench.zero_downtime import SERVER, Figures, overlay_network, running_client
-from tests.support.lab import BridgeProcess, Lab
+from tests.support.lab import Lab
 from tests.support.processes import RunDirectory, eventually
+from tests.support.proxy import Proxy
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
 _NANO = 1_000_000_000
 _AFTERMATH = 40
 """Seconds after a failure in which a further service would have had its turn."""
+
+_START = 5
+"""Seconds within which a bridge has made the reads of its start."""
 
 POLL = 30
 """Seconds between two reads of a path at rest."""
@@ -68,6 +72,7 @@ def _deploy(lab: Lab, names: Sequence[str], network: str) -> None:
             networks=[network],
             Healthcheck=HEALTH,
         )
+    for name in names:
         lab.swarm.wait_running(lab.name(name), REPLICAS)
     lab.service("client", replicas=1, networks=[network])
     lab.secret("db", {name: {"target": "db"} for name in names}, alias=True)
@@ -89,36 +94,33 @@ def _exit_code_of_wait(lab: Lab) -> int:
     ).returncode
 
 
-def _latest_mirrored_at(bridge: BridgeProcess) -> float:
-    return parse_seconds(bridge.lines("mirrored")[-1]["timestamp"])
+def _wait_for_poll(lab: Lab, vault: Proxy) -> None:
+    """Return when the bridge next reads the path; each process has a random slot for that."""
+    vault.exchanges.clear()
+    while not any(e.path == f"/v1/{lab.mount}/metadata/db" for e in tuple(vault.exchanges)):
+        time.sleep(0.1)
 
 
-def by_bridge(lab: Lab, names: Sequence[str], phases: int) -> float:
-    """Return the mean seconds from a write until all tasks have it, over phases of the poll."""
+def by_bridge(lab: Lab, names: Sequence[str], vault: Proxy, phase: float) -> float:
+    """Return the seconds from a write until all tasks have it, and print the other figures.
+
+    Args:
+        phase: Seconds from a poll to the write.
+    """
     lab.settings(vault=vault_as_init_writes(lab), rollout=AS_INIT_WRITES, poll={}, retain={})
-    bridge = lab.start()
-    bridge.wait_for("leads")
-    time.sleep(POLL / 3)
-    # The polls have a random slot. A write of the same value shows it, and restarts no task.
-    lab.vault.write(lab.mount, "db", password=lab.swarm.read(lab.name(names[0]), "db")[0])
-    bridge.wait_for("mirrored")
-    slot = _latest_mirrored_at(bridge)
-    seconds = []
-    for number in range(phases):
-        time.sleep((slot + POLL * (number + 0.5) / phases - time.time()) % POLL)
-        seconds.append(_rotate(lab, names, bridge))
-    assert bridge.stop() == 0
-    return mean(seconds)
-
-
-def _rotate(lab: Lab, names: Sequence[str], bridge: BridgeProcess) -> float:
-    """Return the seconds from a write until all tasks have it, and print the other figures."""
+    bridge = lab.start()  # one that has just seen a change would poll faster
+    bridge.wait_for("state")
+    time.sleep(_START)
+    _wait_for_poll(lab, vault)
+    time.sleep(phase)
     written = time.time()
     lab.rotate("db")
-    estimate = lab.json("plan", code=None)["estimated_seconds"]
+    # Without `--vault`, the command would have the bridge read the path at once.
+    estimate = lab.json("plan", "--vault", code=None)["estimated_seconds"]
     assert _exit_code_of_wait(lab) == Exit.DONE
-    mirrored = _latest_mirrored_at(bridge)
+    mirrored = parse_seconds(bridge.lines("mirrored")[0]["timestamp"])
     confirmed = time.time() - mirrored
+    assert bridge.stop() == 0
     seconds = _seconds_until_all_have_it(lab, names, written)
     print(
         f"  {seconds:.0f} s, of which the poll took {mirrored - written:.0f} s;"
@@ -172,6 +174,7 @@ def main() -> None:
     parser.add_argument("--phases", type=int, default=3, help="writes, spread over the poll")
     options = parser.parse_args()
     names = [f"api{number}" for number in range(options.services)]
+    phases = [POLL * (number + 0.5) / options.phases for number in range(options.phases)]
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
@@ -181,8 +184,10 @@ def main() -> None:
         with closing(Lab(directory.path, swarm, vault)) as lab, overlay_network(lab) as net:
             _deploy(lab, names, net)
             print("by the bridge, from the write until all tasks have the value:")
-            seconds = by_bridge(lab, names, options.phases)
-            print(f"a typo: {with_a_typo(lab, names)}", flush=True)
+            with closing(Proxy(vault.address, lab.folder)) as proxy:
+                lab.vault_address = proxy.address
+                seconds = mean(by_bridge(lab, names, proxy, phase) for phase in phases)
+                print(f"a typo: {with_a_typo(lab, names)}", flush=True)
             control = by_hand(lab, names)
     print(f"by hand: {control:.0f} s; load {os.getloadavg()[1]:.1f}")
     print(f"the bridge's mean: {seconds:.0f} s, {seconds / control:.2f} x")

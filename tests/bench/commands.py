@@ -1,0 +1,133 @@
+"""Measures the processor time of what users call, with few secrets and with many.
+
+Each path has three fields. The secrets take one field, two files or all as JSON, in turn. Each
+service has ten of them and one that all share. Only the first service has a task.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from urllib.request import urlopen
+
+from bridge.errors import Exit
+from tests.bench.figures import Figure, print_table
+from tests.bench.subject import Subject, cpu_seconds, sizes_and_subject, vault_as_init_writes
+from tests.support.lab import BridgeProcess, Lab
+from tests.support.processes import RunDirectory, eventually, free_port
+from tests.support.swarm import PrivateSwarm
+from tests.support.vault import VaultServer
+
+SIZES = (10, 100, 1000)
+_FORMS = (
+    {},
+    {"format": "json"},
+    {"files": {"user": {"field": "user"}, "pw": {"field": "password"}}},
+)
+_TIMEOUT = 1800
+
+
+def _set_up(lab: Lab, size: int, port: int) -> None:
+    names = [f"s{number}" for number in range(size)]
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda name: lab.rotate(f"{name}/db", user=name, host="db"), names))
+    lab.rotate("ca")
+    services = [f"web{number}" for number in range(size // 10)]
+    lab.secret("ca", {service: {} for service in services}, alias=True)
+    for number, name in enumerate(names):
+        form = _FORMS[number % len(_FORMS)]
+        lab.secret(name, {services[number // 10]: {}}, kv={"path": f"{name}/db"}, **form)
+    for service in services:
+        lab.service(service, replicas=int(service == services[0]))
+    lab.settings(
+        vault=vault_as_init_writes(lab) | {"max_rps": 1000},
+        rollout={"bake": "1s"},
+        poll={},
+        http={"listen": f"127.0.0.1:{port}"},
+        audit={"file": str(lab.folder / "audit.jsonl")},
+    )
+    lab.sync(_TIMEOUT)
+
+
+def _command(lab: Lab, subject: Subject, *arguments: str) -> float:
+    """Return the processor seconds of a command."""
+    profile = []
+    if subject.profiles:
+        profile = ["-m", "cProfile", "-o", str(subject.profiles.resolve() / f"{arguments[0]}.prof")]
+    vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
+    with subprocess.Popen(
+        [sys.executable, "-P", *profile, "-m", "bridge", "-c", str(lab.config), *arguments],
+        env=lab.environ(PYTHONPATH=str(subject.tree.resolve()), **vault),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    ) as process:
+        output = process.stdout.read()
+        _, status, used = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+    # A version that no task has run is held, which some commands report.
+    assert process.returncode in (Exit.DONE, Exit.HELD), (arguments, output[-2000:])
+    return used.ru_utime + used.ru_stime
+
+
+def _request(bridge: BridgeProcess, url: str) -> float:
+    """Return the processor seconds that the bridge needs for a request."""
+    before = cpu_seconds(bridge.process.pid)
+    with urlopen(url) as answer:  # noqa: S310 - the bridge, on loopback
+        answer.read()
+    return cpu_seconds(bridge.process.pid) - before
+
+
+def measure(size: int, subject: Subject) -> dict[str, float]:
+    """Return the processor seconds of each call."""
+    with (
+        closing(RunDirectory()) as directory,
+        closing(PrivateSwarm(directory.path / "swarm")) as swarm,
+        closing(VaultServer(directory.path / "vault")) as vault,
+    ):
+        vault.start()
+        lab, port = Lab(directory.path, swarm, vault), free_port()  # its servers go as a whole
+        _set_up(lab, size, port)
+        with subject.running(lab) as bridge:
+            bridge.wait_for("leads")
+            seconds = {}
+            eventually(lambda: _is_quiet(bridge), _TIMEOUT)
+            for route in ("/", "/metrics"):
+                with subject.profile(bridge, route.strip("/") or "page"):
+                    seconds[route] = _request(bridge, f"http://127.0.0.1:{port}{route}")
+            for name in ("wait", "status", "plan", "check", "list", "evidence"):
+                path = [f"{lab.mount}/s0/db"] if name == "wait" else []
+                seconds[name] = _command(lab, subject, name, *path)
+            assert bridge.stop() == 0
+        return seconds | {"sync": _command(lab, subject, "sync")}
+
+
+def _is_quiet(bridge: BridgeProcess) -> bool:
+    before = cpu_seconds(bridge.process.pid)
+    time.sleep(3)
+    return cpu_seconds(bridge.process.pid) - before < 0.15
+
+
+def all_figures(sizes: Sequence[int], subject: Subject) -> Iterator[Figure]:
+    """Measure each size, with the one before it as the control."""
+    former_size, former = 0, {}
+    for size in sizes:
+        seconds = measure(size, subject)
+        for name in former:
+            yield Figure(
+                what=f"`{name}`, {size} secrets",
+                ours=seconds[name],
+                unit="CPU-s",
+                limit=1.2 * size / former_size,
+                control=f"with {former_size}",
+                theirs=former[name],
+            )
+        former_size, former = size, seconds
+
+
+if __name__ == "__main__":
+    print_table(all_figures(*sizes_and_subject(__doc__, SIZES)))
