@@ -159,8 +159,8 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
         )
 
     notices = []
-    warning_ends = parse_seconds(deploy.at) + WARNING_DURATION
-    lasts = context.now < warning_ends or (case.service.stack and not deploy.named)
+    warning_expires_at = parse_seconds(deploy.at) + WARNING_DURATION
+    lasts = context.now < warning_expires_at or (case.service.stack and not deploy.named)
     if lasts and not _was_stale_deploy_advice_followed(case, deploy):
         steps = () if deploy.named else steps_when_deploys_remove_secret(case.binding)
         message = _stale_deploy_message(case, deploy)
@@ -172,7 +172,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
         chains=each_action_in_own_chain(new_label),
         holds=tuple(holds),
         notices=tuple(notices),
-        wake=(warning_ends,),
+        wake=(warning_expires_at,),
     )
 
 

@@ -30,7 +30,7 @@ def plan_label_of_failed_revocation(generation: Generation, context: Context) ->
     if not leased.revocation_failed and _is_revocation_failing(generation, context):
         put = {REVOCATION_FAILED: timestamp(context.now)}
         note = Annotate.for_version(version, reason=reason, why="its revocation fails", put=put)
-    elif leased.revocation_failed and _is_failure_over(generation):
+    elif leased.revocation_failed and _has_revocation_stopped_failing(generation):
         why, drop = "its revocation no longer fails", frozenset((REVOCATION_FAILED,))
         note = Annotate.for_version(version, reason=reason, why=why, drop=drop)
     else:
@@ -47,7 +47,7 @@ def hold_for_recorded_failure(
         return None
     if next_step.decision.holds:
         return None  # Vault was asked, and that step says more
-    if not context.vault.inferred and _is_failure_over(generation):
+    if not context.vault.inferred and _has_revocation_stopped_failing(generation):
         return None
     return failed_revocation_hold(generation.mirror)
 
@@ -65,5 +65,5 @@ def _is_revocation_failing(generation: Generation, context: Context) -> bool:
     return failure.tries >= FAILED_ROTATIONS_TO_REPORT
 
 
-def _is_failure_over(generation: Generation) -> bool:
+def _has_revocation_stopped_failing(generation: Generation) -> bool:
     return generation.lease_gone or generation.live  # a restore of Vault may revive a lease

@@ -76,8 +76,8 @@ def next_step_to_note_unconfirmed_user(
     generation: Generation, newest: SecretVersion, context: Context
 ) -> NextStep | None:
     """Return the step that notes the user of a revoked lease on ``newest``; None if not needed."""
-    is_over = generation.stage in (GenerationStage.RETIRING, GenerationStage.VANISHED)
-    if not (is_over and generation.lease_gone) or _note_on(newest, generation.mirror):
+    is_retiring_or_lost = generation.stage in (GenerationStage.RETIRING, GenerationStage.VANISHED)
+    if not (is_retiring_or_lost and generation.lease_gone) or _note_on(newest, generation.mirror):
         return None
     user = _user_after_revocation(generation.mirror, context.world)
     if user is None:

@@ -17,7 +17,7 @@ def may_still_work(generation: Generation, context: Context) -> bool:
     version, leased = generation.mirror, generation.mirror.leased
     if leased is None or not generation.is_retired_or_lost or generation.dead or leased.dead:
         return False
-    if not _is_over_in_vault(generation):
+    if not _is_gone_in_vault(generation):
         return True
     if generation.stage != GenerationStage.ENDED and (
         leased.user_left or why_user_survives_revocation(version, context.vault)
@@ -30,10 +30,10 @@ def invalidity_text(generation: Generation, context: Context) -> str:
     """Return what is known of a credential that services must leave, as "is no longer valid"."""
     if not may_still_work(generation, context):
         return "is no longer valid"
-    if _is_over_in_vault(generation):
+    if _is_gone_in_vault(generation):
         return "has lost its lease"
     return "is not yet revoked, but may stop working at any moment"
 
 
-def _is_over_in_vault(generation: Generation) -> bool:
+def _is_gone_in_vault(generation: Generation) -> bool:
     return generation.lease_gone or generation.stage == GenerationStage.ENDED

@@ -104,7 +104,8 @@ def _updated_backoffs(context: Context, outcomes: Iterable[Outcome]) -> dict[str
     backoffs = {
         key: backoff
         for key, backoff in context.memory.backoffs.items()
-        if backoff.until > now - LONGEST_BACKOFF and not _has_credential_ended(backoff, context)
+        if backoff.until > now - LONGEST_BACKOFF
+        and not _is_credential_revoked_or_expired(backoff, context)
     }
     for outcome in outcomes:
         key = backoff_key_of(outcome.action)
@@ -120,8 +121,8 @@ def _updated_backoffs(context: Context, outcomes: Iterable[Outcome]) -> dict[str
     return backoffs
 
 
-def _has_credential_ended(backoff: Backoff, context: Context) -> bool:
-    """Return whether a failed action was about a generation that has ended since."""
+def _is_credential_revoked_or_expired(backoff: Backoff, context: Context) -> bool:
+    """Return whether a failed action was about a generation that is gone in Vault by now."""
     if not backoff.version_id:
         return False
     version = context.swarm.version_by_id.get(backoff.version_id)

@@ -441,10 +441,10 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
 
 
 def _with_entries_replaced(
-    whole: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]
+    entries: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]
 ) -> dict[_K, _V]:
-    """Return a copy of ``whole`` without the keys in ``former``, plus the entries of ``part``."""
-    result = dict(whole)
+    """Return a copy of ``entries`` without the keys in ``former``, plus the entries of ``part``."""
+    result = dict(entries)
     for key in former:
         if key not in part:
             result.pop(key, None)

@@ -109,7 +109,8 @@ def _revoked_issuer(
 ) -> chain.Certificate | None:
     """Return an issuer that its parent has revoked, which may be in another mount of this Vault."""
     mounts = (
-        m.removeprefix(f"{source.namespace}/") for m in chain.mounts_in_crl_and_ocsp_urls(path)
+        name.removeprefix(f"{source.namespace}/")
+        for name in chain.mounts_in_crl_and_ocsp_urls(path)
     )
     for mount in dict.fromkeys((source.mount, *mounts)):
         for issuer in path:
