@@ -136,9 +136,18 @@ def _outdated_alias_hold(
     """
     if hold := _hold_until_version_is_good(target, aliases, services, context):
         return hold
-    return (
-        None if services.users[target.secret.name] else _quarantined_version_hold(target, aliases)
-    )
+    if services.users[target.secret.name]:
+        return None  # a service's own hold reports a quarantine
+    newest = target.mirrors[0] if target.mirrors else None
+    if newest is None or newest == aliases.held or target.create:
+        return None
+    why = newest.quarantines(*QuarantineCause).get("")  # the quarantine for all services
+    if why is None:
+        return None
+    names = ", ".join(alias for _, alias in target.secret.aliases)
+    message = f"the alias {names} does not have {newest.name}, which is set aside"
+    reason = Reason.SET_ASIDE if newest.rolled_back else Reason.ALIAS_OUTDATED
+    return Hold(secret=target.secret.name, reason=reason, message=f"{message}: {why}")
 
 
 def _hold_until_version_is_good(
@@ -167,24 +176,6 @@ def _hold_until_version_is_good(
         return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message)
     message += ", and gets it once all services have stayed up"
     return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
-
-
-def _quarantined_version_hold(target: SecretTarget, aliases: AliasState) -> Hold | None:
-    """Return a hold if the aliases lack the newest version because that is quarantined.
-
-    Only a quarantine for all services counts. The hold is needed for a secret that no service uses,
-    since a service's hold would otherwise report the quarantine.
-    """
-    newest = target.mirrors[0] if target.mirrors else None
-    if newest is None or newest == aliases.held or target.create:
-        return None
-    why = newest.quarantines(*QuarantineCause).get("")
-    if why is None:
-        return None
-    names = ", ".join(alias for _, alias in target.secret.aliases)
-    message = f"the alias {names} does not have {newest.name}, which is set aside"
-    reason = Reason.SET_ASIDE if newest.rolled_back else Reason.ALIAS_OUTDATED
-    return Hold(secret=target.secret.name, reason=reason, message=f"{message}: {why}")
 
 
 class _AliasSwitch:
