@@ -58,7 +58,9 @@ def test_rollback_lasts_until_a_newer_version(lab: Lab) -> None:
 
     lab.cli("rollback", name)
     message = lab.status(code=3)["db"]["message"]
-    assert message == "rollback to v1 is asked for; no bridge runs: `vault-bridge sync`"
+    assert message == (
+        "rollback to v1 is asked for; no bridge runs, but `vault-bridge sync` carries it out"
+    )
     lab.cli("sync", code=3)
     assert _read(lab) == {values[0]}  # versions 2 and 3 were rolled back from
     lab.cli("resume", name)

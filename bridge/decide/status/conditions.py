@@ -34,7 +34,7 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import working_identities
 from bridge.model.versions.names import rotation_name
-from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.model.versions.version_name import VersionName
 
 
@@ -62,6 +62,7 @@ def build_condition(
     message = with_causes_in_message(message, row, shown)
 
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
+    source = _source_of(row, versions, context)
     running = oldest_running_version(versions, context.world)
     unused = _unused_versions(target, findings, context) if target else []
     unused_numbers = _unused_version_numbers(unused, versions)
@@ -74,6 +75,7 @@ def build_condition(
         cause=root_cause_of(row, findings, context),
         outranked=tuple(outranked_findings(findings.secret_findings, shown)),
         services=services,
+        source=source,
         kind=target.secret.kind if target else "",
         vault_version=row.vault_version,
         running_version=running.version if running else None,
@@ -83,7 +85,7 @@ def build_condition(
         version_names=_version_names(versions),
         unused_names=_unused_version_names(unused, unused_numbers),
         has_files=bool(versions and versions[0].file),
-        hand_made=_hand_made_uses(row, versions, context) if context.hand_made else (),
+        hand_made=_hand_made_uses(name, source, context) if source and context.hand_made else (),
         rotation=_name_of_latest_rotation(target, context.instance) if target else "",
         created=_content_date_of_running_version(versions, target, context),
         changed=last_change_at(services, stored),
@@ -103,19 +105,22 @@ def build_condition(
     )
 
 
-def _hand_made_uses(
+def _source_of(
     row: StatusRow, versions: Sequence[SecretVersion], context: Context
-) -> tuple[HandMadeUse, ...]:
+) -> Source | None:
     if row.target:
-        source = row.target.secret.source
-    elif versions:
-        source = versions[0].identity.source
-    else:
-        return ()
+        return row.target.secret.source
+    if versions:
+        return versions[0].identity.source
+    folders = [tree.place for tree in context.desired.trees if tree.name == row.name]
+    return folders[0] if len(folders) == 1 else None  # trees may share a pattern
+
+
+def _hand_made_uses(name: str, source: Source, context: Context) -> tuple[HandMadeUse, ...]:
     hand_made = context.hand_made_secrets_of(source)
     if source.leased:
         # Each secret of a role has credentials of its own.
-        hand_made = tuple(each for each in hand_made if each.secret == row.name)
+        hand_made = tuple(each for each in hand_made if each.secret == name)
     return hand_made_uses(hand_made, context.swarm)
 
 

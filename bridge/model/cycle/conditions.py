@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from bridge.model.advice.step import OwnSteps, Setting, Steps
-from bridge.model.configuration.desired import AskedBy
+from bridge.model.configuration.desired import PATH_PLACEHOLDER, AskedBy
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.user_location import UnconfirmedUser
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
@@ -264,6 +264,7 @@ class Condition:
     """The status of one secret: its state, reason and message, and the facts that reports need.
 
     Attributes:
+        source: Its path or role in Vault, or the folder of a tree; None if unknown.
         vault_version: Vault's current version, or the newest generation; None if Vault gave no
             answer.
         running_version: The oldest version that a task has which has not finished; None if no task
@@ -306,6 +307,7 @@ class Condition:
     message: str
     vault_version: int | None
     running_version: int | None
+    source: Source | None = None
     versions: tuple[int, ...] = ()
     services: tuple[ServiceCondition, ...] = ()
     created: float | None = None
@@ -337,6 +339,26 @@ class Condition:
         """Return the display name for a version number; the newest if several versions share it."""
         names = (name for name in reversed(self.version_names) if name.number == number)
         return next(names, VersionName(number))
+
+    @property
+    def shown_name(self) -> str:
+        """The secret's name. A whole tree goes by its folder, since its name is only a pattern."""
+        return f"tree {self.source}" if self.source and PATH_PLACEHOLDER in self.name else self.name
+
+    @property
+    def bad_write(self) -> tuple[Source, int, ReasonFamily] | None:
+        """The KV path, its version and the kind of problem, if that version is to blame.
+
+        Secrets with an equal value need only one corrected write between them.
+        """
+        family = self.reason.family
+        if family not in (ReasonFamily.CONTENT, ReasonFamily.FAILED, ReasonFamily.WITHDRAWN):
+            return None
+        if self.state not in (State.HELD, State.DEGRADED) or self.vault_version is None:
+            return None
+        if self.source is None or self.source.leased:
+            return None  # each secret of a role has credentials of its own
+        return self.source, self.vault_version, family
 
     @property
     def root_reason(self) -> Reason:

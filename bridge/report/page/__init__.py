@@ -17,8 +17,15 @@ from urllib.parse import parse_qs
 from bridge import __version__
 from bridge.report.http.answers import BridgeState
 from bridge.report.page.rows import RowContext, details_of, rows_of
-from bridge.report.page.summary import banners, bridge_status_lines, headline, reason_counts
+from bridge.report.page.summary import (
+    bad_write_banner,
+    banners,
+    bridge_status_lines,
+    headline,
+    reason_counts,
+)
 from bridge.report.page.view import Attention, PageView, Query, ReasonCount, Row, Section, Severity
+from bridge.report.status.messages import shared_bad_writes
 
 ALL_DETAILS = 40
 """Up to this many rows, the page has each row's details; above it, only those of opened rows."""
@@ -29,6 +36,7 @@ _TITLES = {
     Attention.WAITS: "Waiting",
     Attention.CURRENT: "Current",
 }
+_MAX_BANNERS_FOR_WRITES = 5
 _MIN_ROWS_FOR_CAUSES = 4
 """From this many rows on, a section other than "Current" counts their reasons in its heading."""
 
@@ -45,6 +53,10 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
         {c.name: c for c in report.plan.conditions} if context and report and report.plan else {}
     )
     rows = rows_of(conditions.values(), context) if context else []
+    # A banner shows a write that affects several secrets, so their rows need not repeat it.
+    writes = shared_bad_writes(conditions.values())[:_MAX_BANNERS_FOR_WRITES]
+    in_banner = {secret.name for secrets in writes for secret in secrets}
+    rows = [replace(row, quiet=True) if row.name in in_banner else row for row in rows]
     rows.sort(key=lambda row: row.symbol.rank)
     shown = [
         row for row in rows_matching_search(rows, query) if query.standing in (None, row.standing)
@@ -57,6 +69,7 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
             else row
             for row in shown
         ]
+    all_banners = (*banners(bridge_state), *map(bad_write_banner, writes))
     summary = headline(bridge_state, rows)
     return PageView(
         instance=bridge_state.desired.instance,
@@ -65,9 +78,7 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
         tone=summary.tone,
         headline=summary.text,
         detail=summary.detail,
-        banners=tuple(
-            sorted(banners(bridge_state), key=lambda banner: banner.tone != Severity.BAD)
-        ),
+        banners=tuple(sorted(all_banners, key=lambda banner: banner.tone != Severity.BAD)),
         facts=tuple(bridge_status_lines(bridge_state)),
         sections=tuple(_section(standing, rows, shown) for standing in Attention),
         total=len(rows),

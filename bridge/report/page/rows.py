@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
 from urllib.parse import quote
 
-from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCondition
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
@@ -44,13 +44,11 @@ class RowContext:
     """The configuration and the observed state from which the page's rows are built.
 
     Attributes:
-        secrets: The configured secrets by name.
         vault_away: Whether Vault as a whole cannot be used.
         ui_address: Address of Vault's own user interface; empty for no links.
     """
 
     desired: Desired
-    secrets: Mapping[str, DesiredSecret]
     world: World
     now: float
     vault_away: bool
@@ -64,7 +62,6 @@ class RowContext:
             return None
         return cls(
             desired=bridge_state.desired,
-            secrets={secret.name: secret for secret in bridge_state.desired.secrets},
             world=world,
             now=bridge_state.now,
             vault_away=bool(vault_problem_message(world.vault)),
@@ -94,6 +91,8 @@ def row_of(condition: Condition, scene: RowContext) -> Row:
     standing = _page_section_of(condition, scene)
     return Row(
         name=condition.name,
+        title=condition.shown_name,
+        path=str(condition.source) if condition.source else None,
         state=condition.state,
         standing=standing,
         reason=condition.reason,
@@ -148,8 +147,6 @@ def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
     rotations = rotations_of(
         versions, scene.world.vault.paths, scene.world.swarm.secret_ids_of_live_tasks
     )
-    secret = scene.secrets.get(name)
-    source = secret.source if secret else versions[0].identity.source if versions else None
     return SecretDetails(
         remedy="" if condition.state == State.ROLLING else next_step(condition),
         services=tuple(
@@ -161,8 +158,7 @@ def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
         leased=any(version.leased for version in versions),
         leases=condition.leases,
         marks=stored_notes_of(name, versions, scene.world.swarm),
-        source=str(source) if source else "",
-        link=vault_ui_url(scene.ui_address, source) if source else "",
+        link=vault_ui_url(scene.ui_address, condition.source) if condition.source else "",
         aliases=alias_summaries(name, scene.world.swarm, scene.desired.instance),
         still_needed=next(do_not_revoke_warnings([condition]), None),
     )

@@ -16,6 +16,7 @@ _PROGRESS: dict[str, str] = {
     Reason.LOOKING_AGAIN: "Checking again",
     Reason.ALIAS_SWITCHING: "Updating the alias",
     Reason.GOING_BACK: "Rolling back",
+    Reason.WISHED: "Request pending",
 }
 """Plain phrases for the reasons of an ordinary rotation. Other reasons are shown by their name."""
 

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
@@ -16,7 +17,9 @@ from bridge.model.reporting.vitals import (
     vault_outage,
     vault_problem_message,
 )
+from bridge.model.swarm.view import group_by_key
 from bridge.report.http.answers import BridgeState
+from bridge.report.next_step import next_step
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
     ago,
@@ -27,8 +30,10 @@ from bridge.report.page.times import (
 )
 from bridge.report.page.view import Attention, Banner, Row, Severity, StatusLine
 from bridge.report.remedies import remedy
+from bridge.report.status.messages import bad_write_title
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.report.status.table import first_expiry_sentence
+from bridge.report.terminal.rows import abbreviated_list
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +163,14 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
 
 
 _MOST_DEADLINES = 10
+
+
+def bad_write_banner(secrets: Sequence[Condition]) -> Banner:
+    """Return the one finding for all secrets that a bad write affects."""
+    names_by_message = group_by_key((secret.message, secret.name) for secret in secrets)
+    causes = [f"{abbreviated_list(names)}: {text}" for text, names in names_by_message.items()]
+    advice = next_step(secrets[0], name="NAME")
+    return Banner(Severity.BAD, bad_write_title(secrets), abbreviated_list(causes, "\n"), advice)
 
 
 def _credential_expiry_banners_in_outage(outage: Outage, now: float) -> Iterator[Banner]:

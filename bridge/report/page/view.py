@@ -212,7 +212,6 @@ class SecretDetails:
 
     Attributes:
         leased: Whether its versions are credentials that expire.
-        source: Its path or role in Vault.
         link: Its page in Vault's own user interface; empty if that is not configured.
         still_needed: The warning that a former value must not be revoked yet; None if there is no
             such value.
@@ -225,7 +224,6 @@ class SecretDetails:
     leased: bool
     leases: tuple[LeaseCondition, ...]
     marks: tuple[StoredNote, ...]
-    source: str
     link: str
     aliases: tuple[AliasSummary, ...] = ()
     still_needed: str | None = None
@@ -236,6 +234,8 @@ class Row:
     """The status page's row for one secret.
 
     Attributes:
+        title: The name to show, which differs from ``name`` for a whole tree.
+        path: The secret's path or role in Vault; None if unknown.
         standing: The section of the page that shows the row.
         is_current: Whether every service is known to be on Vault's current version; None if that
             version is not known.
@@ -253,6 +253,8 @@ class Row:
     """
 
     name: str
+    title: str
+    path: str | None
     state: State
     standing: Attention
     reason: str
@@ -280,8 +282,13 @@ class Row:
 
     @property
     def search_text(self) -> str:
-        """The text in which the page's search looks: the secret's name, services and reason."""
-        names = (self.name, *(service.name for service in self.services), self.reason)
+        """The text in which the page's search looks: name, path, services and reason."""
+        names = (
+            self.name,
+            self.path or "",
+            *(service.name for service in self.services),
+            self.reason,
+        )
         return " ".join(names).lower()
 
 
@@ -332,8 +339,7 @@ class Query:
     """The search text and section filter from the status page's URL.
 
     Attributes:
-        text: A row is shown only if each of these words occurs in the secret's name, in the name of
-            one of its services, or in its reason.
+        text: A row is shown only if each of these words occurs in ``Row.search_text``.
         standing: The only section to show; None for all sections.
         open: Names of the secrets whose details are requested.
     """

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
@@ -39,7 +39,7 @@ class _Message:
     @property
     def subject_names(self) -> str:
         """The names of the secret and the services concerned."""
-        name = self.secret.name or "all secrets"
+        name = self.secret.shown_name or "all secrets"
         if self.names_services or not self.services:
             return name
         return f"{name} on {abbreviated_list(self.services)}"
@@ -56,11 +56,6 @@ class _Message:
         if self.state == State.SYNCED:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
         return self.text != NOT_QUERIED.message
-
-    @property
-    def cause(self) -> tuple[str, Reason, State]:
-        """The key by which equal messages of several secrets are grouped."""
-        return self.text, self.reason, self.state
 
 
 def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
@@ -158,17 +153,45 @@ def _hidden_warnings_about_restored_file(condition: Condition) -> Iterator[_Mess
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
     by_secret = group_by_key((m.secret.name, m) for m in messages if m.may_have_next_steps)
     leading = {name: min(own, key=_sort_key_root_cause_first) for name, own in by_secret.items()}
-    by_cause = group_by_key((message.cause, message) for message in messages)
-    for (text, reason, _), alike in by_cause.items():
-        separator = "; " if any(message.services for message in alike) else ", "
-        yield (
-            f"{abbreviated_list([message.subject_names for message in alike], separator)}: "
-            f"{text} ({reason})"
-        )
+
+    # One finding is made of the messages on a write that affects several secrets, or of equal ones.
+    writes = shared_bad_writes({m.secret.name: m.secret for m in messages}.values())
+    shared = {secrets[0].bad_write for secrets in writes}
+    by_cause: dict[Hashable, list[_Message]] = {}
+    for message in messages:
+        cause: Hashable = message.text, message.reason, message.state
+        if message.reason == message.secret.reason and message.secret.bad_write in shared:
+            cause = message.secret.bad_write
+        by_cause.setdefault(cause, []).append(message)
+
+    for alike in by_cause.values():
+        lines = []
+        for (text, reason), same in group_by_key(((m.text, m.reason), m) for m in alike).items():
+            separator = "; " if any(message.services for message in same) else ", "
+            subjects = abbreviated_list([message.subject_names for message in same], separator)
+            lines.append(f"{subjects}: {text} ({reason})")
+        affected = {message.secret.name: message.secret for message in alike}
+        if len(affected) > 1 and len(lines) > 1:
+            yield f"{bad_write_title(list(affected.values()))}:"
+            lines = [f"  {line}" for line in lines]
+        yield from lines
+
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
         # The first step only reads the log. The later ones set the service's `kind`, so show all.
-        needs_all = layout is _only_first_step and reason == Reason.KIND_UNKNOWN
+        needs_all = layout is _only_first_step and alike[0].reason == Reason.KIND_UNKNOWN
         yield from _step_lines(secrets, _steps_on_separate_lines if needs_all else layout)
+
+
+def shared_bad_writes(conditions: Iterable[Condition]) -> list[Sequence[Condition]]:
+    """Return the secrets of each bad write that affects several."""
+    by_write = group_by_key((c.bad_write, c) for c in conditions if c.bad_write)
+    return [secrets for secrets in by_write.values() if len(secrets) > 1]
+
+
+def bad_write_title(secrets: Sequence[Condition]) -> str:
+    """Return the heading for several secrets that have the same ``bad_write``."""
+    write = f"version {secrets[0].vault_version} of {secrets[0].source}"
+    return f"One write, {write}, affects {len(secrets)} secrets"
 
 
 def _sort_key_root_cause_first(message: _Message) -> tuple[bool, bool]:

@@ -29,6 +29,7 @@ from bridge.report.status.table import (
     age_text,
     do_not_revoke_warnings,
     lease_lines,
+    reason_text,
     state_cell,
     task_count_text,
     unchecked_credential_lines,
@@ -58,10 +59,10 @@ def _heading(condition: Condition, source: str) -> Text:
     vault = condition.vault_version
     in_vault = "" if vault is None else f", version {vault} in Vault"
     return Text.assemble(
-        (condition.name, "bold"),
+        (condition.shown_name, "bold"),
         "  ",
         (condition.state, STYLE_BY_STATE[condition.state]),
-        f": {condition.reason}",
+        f": {reason_text(condition)}",
         f"  from {source}{in_vault}" if source else "",
     )
 

@@ -102,10 +102,8 @@ def _with_pending_request(
         return condition  # its message says what the request waits for
     if condition.reason == Reason.SHARED_USER:  # its steps are what the request waits for
         return replace(condition, message=f"{condition.message}. {request.text} is asked for")
-    who = "no bridge runs: `vault-bridge sync`"
-    if leader or obstacle:
-        who = f"the bridge on {leader}" if leader else who
-        who += f" carries it out{f' once it can: {obstacle}' if obstacle else ''}"
+    who = f"the bridge on {leader}" if leader else "no bridge runs, but `vault-bridge sync`"
+    who += f" carries it out once it can: {obstacle}" if obstacle else " carries it out"
     state = condition.state
     if state in (State.SYNCED, State.ROLLING):
         state = State.ROLLING if leader and not obstacle else State.HELD

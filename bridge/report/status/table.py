@@ -142,7 +142,7 @@ def print_status(
 
     Args:
         holds: The plan's holds, which are shown even if the secret has a worse state.
-        wide: Also show which versions are kept, and when Vault created the one in use.
+        wide: Also show the kept versions, when Vault created the one in use, and the path.
         whole: Show all secrets, however many there are.
     """
     conditions = sorted(conditions, key=lambda condition: _WORST_FIRST.index(condition.state))
@@ -290,7 +290,7 @@ def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Tab
     titles += [
         *([expiry_title] if endings else []),
         "AGE",
-        *(["KEPT", "MADE IN VAULT"] if wide else []),
+        *(["KEPT", "MADE IN VAULT", "PATH"] if wide else []),
     ]
     for title in titles:
         right = title in ("AGE", "CHANGED", expiry_title)
@@ -316,18 +316,28 @@ def _secret_row_cells(
     names = condition.version_names or map(VersionName, condition.versions)
     kept = " ".join(name.short for name in names) or "-"
     running = short_name(condition.running_name, condition.running_version)
-    return [
-        Text(condition.name, style="bold"),
+    cells: list[str | Text] = [
+        Text(condition.shown_name, style="bold"),
         short_name(None, condition.vault_version),
         _running_version_cell(running, condition.running_version),
         _styled_state(condition.state) + (", unchecked" if condition.unchecked else ""),
-        condition.reason,
+        reason_text(condition),
         "",
         age_text(condition.changed, now),
         *([_remaining_lease_time_text(condition, now)] if leased else []),
         Text(age_text(condition.created, now), style=HELD if condition.overdue else ""),
-        *([kept, _timestamp_or_none(condition.created) or "-"] if wide else []),
     ]
+    if wide:
+        made = _timestamp_or_none(condition.created) or "-"
+        cells += [kept, made, Text(str(condition.source or "-"))]
+    return cells
+
+
+def reason_text(condition: Condition) -> str:
+    """Return a secret's reason for a table or a heading."""
+    if condition.reason == Reason.WISHED:
+        return f"request pending ({condition.reason})"  # the code alone explains nothing
+    return condition.reason
 
 
 def _running_version_cell(name: str, number: int | None) -> str:

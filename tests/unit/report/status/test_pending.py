@@ -107,14 +107,14 @@ def test_a_request_that_nobody_carries_out_is_no_success() -> None:
 
 @pytest.mark.parametrize("leader", ["", "vm1"])
 def test_pending_request_is_shown_and_not_advised_again(leader: str) -> None:
-    who = "the bridge on vm1 carries it out" if leader else "no bridge runs: `vault-bridge sync`"
+    who = "the bridge on vm1" if leader else "no bridge runs, but `vault-bridge sync`"
     advice = "`vault-bridge resume db`"
     assert advice in _status([OLD, QUARANTINED], leader)[1]
     state, text = _status(
         [OLD, QUARANTINED], leader, db=OperatorRequest(do=RequestCommand.RESUME, at=PATH_CREATED)
     )
     assert state == State.HELD
-    assert text.startswith(f"db: resume is asked for; {who} ({Reason.WISHED})\n")
+    assert text.startswith(f"db: resume is asked for; {who} carries it out ({Reason.WISHED})\n")
     assert "it leaks" in text
     assert advice not in text
 
