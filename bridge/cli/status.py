@@ -44,7 +44,7 @@ Terminals such as tmux would copy a screen that is erased at once to the scroll-
 @click.option(
     "--wide",
     is_flag=True,
-    help="Also show the kept versions, and when Vault created the one in use.",
+    help="Also show the kept versions, when Vault created the one in use, and the path.",
 )
 @click.option(
     "--all", "whole", is_flag=True, help="On a terminal, list every secret even if there are many."
