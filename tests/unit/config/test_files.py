@@ -49,7 +49,7 @@ def loaded(tmp_path, db, **others):
         ({"files": {"a" * 50: {"field": "f"}}}, "files." + "a" * 50, "52 characters"),
         ({"files": {"a b": {"field": "f"}}}, "files.a b", "letters, digits"),
         ({"files": {"KEY": {"field": "f"}}}, "files.KEY", "the secret `db_key`"),
-        ({"files": {f"f{n}": {"field": "f"} for n in range(33)}}, "files", "32 at most"),
+        ({"files": {f"f{n}": {"field": "f"} for n in range(101)}}, "files", "100 at most"),
         ({"services": {"api": [{}, {"file": "user"}]}}, "services.api[1].target", "given twice"),
     ],
 )
