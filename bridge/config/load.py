@@ -327,6 +327,8 @@ def _build_desired_secret(
             for key, f in secret.files.items()
         )
         content = replace(content, format=Format.FILES, files=files)
+    elif secret.files is not None:
+        content = replace(content, format=Format.FILES, every_field=True)
     return DesiredSecret(
         name=name,
         source=kind.source(section, namespace),
@@ -394,10 +396,13 @@ def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
     own_patterns = reserved_path_excludes(
         f"{tree.kv.mount}/{tree.kv.prefix}", vault.status, trigger, vault.requests
     )
+    content = _build_content_settings(tree, tree, field=tree.field)
+    if tree.files:
+        content = replace(content, format=Format.FILES, every_field=True)
     return DesiredTree(
         place=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
-        content=_build_content_settings(tree, tree, field=tree.field),
+        content=content,
         max_secrets=tree.max_secrets,
         include=tuple(tree.include),
         exclude=(*tree.exclude, *own_patterns),

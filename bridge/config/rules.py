@@ -183,7 +183,8 @@ def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
         field = as_mapping(tree).get("field")
         kv = {"field": field} if field else {}
         secret = {**as_mapping(tree), "kv": kv}
-        for key, message in Kv().mistakes("", secret, data):
+        errors = Kv().mistakes("", secret_for_kind_checks(secret), data)
+        for key, message in (*errors, *_all_files_errors("", secret)):
             subkey = key[2:]  # without ``secrets`` and the name
             if subkey[0] == "kv":
                 subkey = subkey[1:]  # a tree has ``field`` at its top level
@@ -364,14 +365,12 @@ def files_section_of(secret: object) -> Mapping[str, Any]:
 
 def secret_for_kind_checks(secret: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a secret as its kind should check it: one with ``files`` takes all fields."""
-    if not files_section_of(secret):
+    if not secret.get("files"):
         return secret
     checked = {key: value for key, value in secret.items() if key not in _CONTENT_KEYS}
     checked["format"] = "json"
-    kv = dict(as_mapping(secret.get("kv")))
-    kv.pop("field", None)
-    if kv:
-        checked["kv"] = kv
+    if kv := as_mapping(secret.get("kv")):
+        checked["kv"] = {key: value for key, value in kv.items() if key != "field"}
     return checked
 
 
@@ -382,6 +381,7 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
     for name, secret in secrets.items():
         if files_section_of(secret):
             yield from _misplaced_file_key_errors(name, secret)
+        yield from _all_files_errors(name, as_mapping(secret))
         for file, section in files_section_of(secret).items():
             key = ("secrets", name, "files", file)
             for subkey, message in _file_content_errors(as_mapping(section)):
@@ -405,6 +405,22 @@ def _misplaced_file_key_errors(name: str, secret: Mapping[str, Any]) -> Validati
             yield ("secrets", name, key), message
     if "field" in as_mapping(secret.get("kv")):
         yield ("secrets", name, "kv", "field"), message
+
+
+def _all_files_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
+    """Yield the errors of an entry or tree with ``files: all``."""
+    if secret.get("files") != "all":
+        return
+    if "kv" not in secret:
+        yield ("secrets", name, "files"), "`all` is for `kv`: list the files"
+    message = "`files: all` makes a file of each field, named after it: leave this out"
+    for key in ("format", "template", "stack_keys", "adopt_names"):
+        if key in secret:
+            yield ("secrets", name, key), message
+    if "field" in as_mapping(secret.get("kv")):
+        yield ("secrets", name, "kv", "field"), message
+    if isinstance(secret.get("alias"), str):
+        yield ("secrets", name, "alias"), "each field's alias is called `NAME_FIELD`: write `true`"
 
 
 def _file_sections(name: str, secret: object) -> Iterator[tuple[Key, str, Mapping[str, Any]]]:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, Literal, cast
 from urllib.parse import unquote, urlsplit
 
-from pydantic import AfterValidator, BeforeValidator, Field, create_model
+from pydantic import AfterValidator, BeforeValidator, Field, WrapValidator, create_model
 
 from bridge.config.service_rules import ServiceKeys
 from bridge.keys.base import Model, Text
@@ -29,7 +29,7 @@ from bridge.keys.values import (
     ServicePattern,
     VaultPath,
 )
-from bridge.model.configuration.desired import PATH_PLACEHOLDER
+from bridge.model.configuration.desired import MAX_FILES, PATH_PLACEHOLDER
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from bridge.model.versions.names import is_valid_alias, is_valid_name
 from bridge.sources.kind import AnyKind
@@ -135,9 +135,6 @@ def probe_key_errors(data: dict[str, Any]) -> ValidationErrors:
         for key in ("expect", "ca_file"):
             if key in given and "http" not in given:
                 yield ("verify", services, key), "this is for `http`"
-
-
-MAX_FILES = 32
 
 
 class RotateOn(Model):
@@ -247,6 +244,20 @@ class File(Model):
     """As for a secret; `true` uses the name `NAME_FILE`. Default: the secret's `alias`."""
 
 
+def _validate_files(value: object, validate_mapping: Callable[[object], object]) -> object:
+    if isinstance(value, str | list) and value != "all":
+        raise ValueError("`all` or a mapping is needed, as in `password: {field: password}`")
+    return {} if value == "all" else validate_mapping(value)
+
+
+_ListedFiles = Annotated[dict[Name, File], Field(min_length=1, max_length=MAX_FILES)]
+Files = Annotated[
+    _ListedFiles,
+    WrapValidator(_validate_files, json_schema_input_type=_ListedFiles | Literal["all"]),
+]
+"""The listed files. `files: all` gives an empty mapping, which cannot be written otherwise."""
+
+
 class Secret(Model):
     """One secret, besides where it comes from: see ``secret_model``."""
 
@@ -276,9 +287,9 @@ class Secret(Model):
     template_driver: Literal["golang"] | None = None
     """Docker expands the content for each task, as with `docker secret create --template-driver`:
     `{{ env "NAME" }}`, `{{ secret "target" }}`, `{{ .Task.Slot }}`."""
-    files: Annotated[dict[Name, File], Field(min_length=1, max_length=MAX_FILES)] | None = None
-    """Several files for each version, by name. Each is a Docker secret `NAME_FILE_vN`; they are
-    rolled out, rolled back and pruned together.
+    files: Files | None = None
+    """Several files for each version, by name. For `kv`, `all` makes a file of each field. Each is
+    a Docker secret `NAME_FILE_vN`; they are rolled out, rolled back and pruned together.
     """
     services: dict[ServiceName, Services] = {}
     """The services that get the secret, by full name, such as `shop_api` for `api` in the stack
@@ -401,6 +412,8 @@ class Tree(Model):
     """`raw` takes one `field` of each and is the default; `json` and `dotenv` take all fields."""
     field: Text | None = None
     """The one field to take, for the format `raw`."""
+    files: Literal["all"] | None = None
+    """`all` makes a file of each field, instead of a format."""
     template: Text | None = None
     """A Jinja2 template instead of a format, as for one secret."""
     decode: Literal["base64", "base64url"] | None = None

@@ -13,6 +13,7 @@ from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.guard.refusals import GuardRefusal, GuardRule, OutdatedObject
 from bridge.guard.requests import parse_secret_reference, secret_references_in, task_count_in
 from bridge.model.configuration.desired import (
+    MAX_FILES,
     Desired,
     DesiredSecret,
     FileFields,
@@ -115,8 +116,12 @@ class GuardRules:
         }
         if new.template_driver not in drivers:
             raise GuardRefusal(GuardRule.DRIVER, f"{new.name} has no such `template_driver`")
-        most = self._max_versions * len(named[0].names)
-        if len(siblings) >= most and ALIAS_OF not in new.labels:
+        has_any_fields = named[0].content.every_field
+        most = self._max_versions * (MAX_FILES if has_any_fields else len(named[0].names))
+        if ALIAS_OF in new.labels:
+            # A switch must not fail for old versions. Only `files: all` leaves the aliases open.
+            siblings = [each for each in siblings if has_any_fields and ALIAS_OF in each.labels]
+        if len(siblings) >= most:
             remedy = "lower `retain`, or raise the guard's --max-versions"
             raise GuardRefusal(
                 GuardRule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}"
@@ -335,16 +340,17 @@ class GuardRules:
     ) -> list[AllowedReferenceChanges]:
         label, allowances = ROLL + service["ID"], []
         for name in names:
-            own = (
+            own = [
                 s
                 for s in docker_secrets.values()
                 if secret_name_in_labels(s.labels, self.instance) == name
-            )
+            ]
+            fields = {each.labels[FILE] for each in own if FILE in each.labels}
             records = [RollRecord.read(each.labels[label]) for each in own if label in each.labels]
             allowances += [
                 AllowedReferenceChanges(
                     instance=self.instance,
-                    secret=secret,
+                    secret=secret.with_fields(fields),
                     files=self._allowed_file_fields(secret, service["Spec"]),
                     present=secret_references_in(service["Spec"]),
                     records=list(filter(None, records)),
@@ -451,7 +457,10 @@ def _is_replicated_and_runs_to_completion(spec: Json) -> bool:
 
 
 def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
+    file = new.labels.get(ALIAS_FILE if ALIAS_OF in new.labels else FILE, "")
+    # Only Vault knows the fields of `files: all`, so any may exist.
+    secret = secret.with_fields([file] if file else [])
     if ALIAS_OF in new.labels:
-        return (new.labels.get(ALIAS_FILE, ""), new.name) in secret.aliases
-    stem = secret.names.get(new.labels.get(FILE, ""))
+        return (file, new.name) in secret.aliases
+    stem = secret.names.get(file)
     return stem is not None and is_version_name(stem, new.name)

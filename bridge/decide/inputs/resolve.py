@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterable, Iterator
 from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
+from bridge.decide.inputs.fields import with_fields_of_entries
 from bridge.decide.inputs.trees import ExpandedTrees, expand_trees
 from bridge.model.configuration.desired import (
     AskedBy,
@@ -79,6 +80,7 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
     A service requests a secret with a label. The trees' paths come from Vault's listings in
     ``world``.
     """
+    configured = with_fields_of_entries(configured, world.swarm)
     labelled = [service for service in world.swarm.services if service.asks]
     if not (labelled or configured.trees):
         return ResolvedConfiguration(configured)

@@ -13,6 +13,7 @@ and only they are read. The rules are:
    mirrored under a name keeps it; if none is, no path gets it. Each is held separately (I8).
 4. An entry in the configuration wins over a tree: for the same path, and for the names of the
    entry, its files and its aliases. Of two trees that give one path the same name, the first wins.
+   A mirrored field of ``files: all`` keeps its name too.
 5. If a tree exceeds ``max_secrets``, its mirrored paths still rotate, but no further path is
    mirrored. One hold reports that; unneeded paths get none, since there may be very many.
 6. An empty folder is only a warning, since a tree is set up before its first secret is written.
@@ -29,6 +30,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import chain
 
+from bridge.decide.inputs.fields import with_mirrored_fields
 from bridge.model.advice.step import Command, Step
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import PATH_PLACEHOLDER, Desired, DesiredSecret, Tree
@@ -143,7 +145,10 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     ):
         secret, hold = resolver.assign_name(lower, needed.get(lower, set()), kept.get(lower, set()))
         if secret:
+            secret = with_mirrored_fields(secret, configured.instance, world.swarm)
             secrets.append(secret)
+            # The name of a file begins with its secret's, so a rival path comes later in this loop.
+            resolver.files.update(name.lower() for name in secret.names.values())
         if hold:
             holds[hold.secret] = hold
             watched += hold.refused
@@ -205,8 +210,8 @@ class _NameResolver:
     Attributes:
         entries: The names of the entries below ``secrets`` in the configuration, in lower case.
         sources: The sources of those entries.
-        files: The Docker names of their files without ``_vN``, in lower case.
-        aliases: The names of their aliases, in lower case.
+        files: The Docker names of all secrets' files so far, without ``_vN``, in lower case.
+        aliases: The names of the entries' aliases, in lower case.
     """
 
     configured: Desired
@@ -370,7 +375,7 @@ class _NameResolver:
         if lower in self.entries:
             return "which is listed below `secrets`"
         if lower in self.files:
-            return "which is one of the `files` of an entry below `secrets`"
+            return "which is one of the `files` of another secret"
         if lower in self.aliases and chosen.tree.alias:
             return "which is the alias of an entry below `secrets`"
         if not is_valid_name(chosen.name):

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from functools import lru_cache
 from typing import Any
 
 from bridge.model.configuration.probe import Precheck, Probe
@@ -101,6 +102,10 @@ class KvLease:
     role: Source
 
 
+MAX_FILES = 100
+"""The most files of one secret. Each alias has a copy of the label that lists them all."""
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Content:
     """The rules for rendering a Vault version as a Docker secret; see ``model.content``.
@@ -114,6 +119,8 @@ class Content:
             none.
         files: For ``files``: the name and content rules of each file.
         password_file: For ``pkcs12``: the file that holds the keystore's password.
+        every_field: Whether it has ``files: all``. ``files`` are then the fields of one version,
+            or empty in the configuration itself.
     """
 
     format: Format
@@ -125,6 +132,17 @@ class Content:
     template_driver: str = ""
     files: tuple[tuple[str, Content], ...] = ()
     password_file: str = ""
+    every_field: bool = False
+
+    def for_files(self, names: Collection[str]) -> Content:
+        """Return the rules for a version with these files, which may differ from the present ones.
+
+        With ``files: all``, each name is a field. A list of ``files`` loses those not named.
+        """
+        if self.every_field:
+            return _with_file_for_each_field(self, frozenset(names))
+        files = tuple((name, content) for name, content in self.files if name in names)
+        return replace(self, files=files) if files else self
 
     @property
     def by_file(self) -> dict[str, Content]:
@@ -143,7 +161,9 @@ class Content:
             parts.append(self.field)
         if self.template is not None:
             parts.append(hashlib.sha256(self.template.encode()).hexdigest()[:16])
-        if self.files:
+        if self.every_field:
+            parts += ["", "all"]  # no hash and no names, since the fields may change
+        elif self.files:
             shapes = repr(sorted((name, content.shape) for name, content in self.files))
             parts += [hashlib.sha256(shapes.encode()).hexdigest()[:16], *sorted(self.by_file)]
         if self.decode is not None:
@@ -155,6 +175,12 @@ class Content:
         if self.template_driver:
             parts.append(f"driver={self.template_driver}")
         return ":".join(parts)
+
+
+@lru_cache(maxsize=4096)
+def _with_file_for_each_field(content: Content, names: frozenset[str]) -> Content:
+    raw = replace(content, format=Format.RAW, lease=None, files=(), every_field=False)
+    return replace(content, files=tuple((name, replace(raw, field=name)) for name in sorted(names)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,6 +304,15 @@ class DesiredSecret:
     mistake: str = ""
     rotates: tuple[tuple[str, bool], ...] = ()
 
+    def with_fields(self, names: Collection[str]) -> DesiredSecret:
+        """Return a secret with ``files: all`` as if it listed these fields; any other as it is."""
+        if not (self.content.every_field and names):
+            return self
+        aliases = tuple((name, docker_base_name_of_file(self.name, name)) for name in sorted(names))
+        return replace(
+            self, content=self.content.for_files(names), aliases=aliases if self.aliases else ()
+        )
+
     @property
     def never_rotated_files(self) -> frozenset[str]:
         """The files that are not expected to change, such as a user name; their age is ignored."""
@@ -295,6 +330,11 @@ class DesiredSecret:
         A secret without ``files`` has one entry, with the key "".
         """
         return {file: docker_base_name_of_file(self.name, file) for file in self.content.by_file}
+
+    @property
+    def own_names(self) -> set[str]:
+        """The secret's name, and those of its files and aliases."""
+        return {self.name, *self.names.values(), *(name for _, name in self.aliases)}
 
     @property
     def former_names(self) -> dict[str, str]:
@@ -582,6 +622,12 @@ class Desired:
                 sources[secret.lease.rotate_on] = None
         sources |= dict.fromkeys(tree.place for tree in self.trees)
         return tuple(sources)
+
+    def secret_called(self, name: str) -> str:
+        """Return the name of the secret that has a file or alias of this name; else ``name``."""
+        if any(secret.name == name for secret in self.secrets):
+            return name
+        return next((s.name for s in self.secrets if name in s.own_names), name)
 
     @property
     def digest(self) -> str:
