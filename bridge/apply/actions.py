@@ -33,6 +33,7 @@ from bridge.apply.removal import SecretRemover
 from bridge.apply.replaced_versions import versions_replaced_by
 from bridge.apply.unchanged_since import version_that_introduced_content
 from bridge.apply.version_reader import ReadVersion, version_reader
+from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -173,6 +174,7 @@ class Applier:
         self._copy_retry_at: dict[str, float] = {}
         self._remover = SecretRemover(swarm, instance=instance, look=look, clock=clock)
         self.values = IssuedCredentialValues()
+        self.field_names: FieldNames | None = None  # the loop sets it for each plan
         self._switcher = AliasSwitcher(
             vault, swarm, values=self.values, whole=whole, copies=self._copies
         )
@@ -331,6 +333,8 @@ class Applier:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
             fields, lease_labels = split_content_and_lease(kv_fields, action.content.lease)
+            if self.field_names:
+                action = self.field_names.allot(action, fields)
             data = render_files(fields, action.content)
         except ContentRefused as error:
             return self._outcome_for_refused_content(action, Reason(error.reason), error.message)

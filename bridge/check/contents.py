@@ -14,6 +14,7 @@ from typing import Any
 from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.damage import DamageCheck
 from bridge.check.templates import check_for_unfilled_placeholders
+from bridge.decide.inputs.fields import require_usable_names
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
@@ -152,7 +153,7 @@ def _check_field_names_of_version(
         try:
             for key in (lease.id_field, lease.accessor_field) if lease else ():
                 string_field_value(outline, key)
-            render_files(outline, secret.content)
+            render_files(outline, _with_checked_fields(secret, outline).content)
         except ContentRefused as error:
             if error.reason in _DETECTABLE_BY_NAMES or not outline:
                 # The fields that a template uses may depend on the values.
@@ -162,6 +163,12 @@ def _check_field_names_of_version(
                 )
                 level = Level.ERROR if certain else Level.WARNING
                 yield _finding_for_refused_content(error, identity, where, secret, level)
+
+
+def _with_checked_fields(secret: DesiredSecret, fields: Mapping[str, Any]) -> DesiredSecret:
+    if secret.content.every_field:
+        require_usable_names(secret.name, fields, {})
+    return secret.with_fields(fields)
 
 
 def _format_of_unrenderable_file(outline: Mapping[str, Any], content: Content) -> Format:
@@ -194,12 +201,13 @@ def _check_value(
     for where, secret in secrets.items():
         try:
             content, _ = split_content_and_lease(fields, secret.content.lease)
+            secret = _with_checked_fields(secret, content)  # noqa: PLW2901 - the same secret
             files = render_files(content, secret.content)
         except ContentRefused as error:
             yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
         else:
             message = f"the content of version {identity.version} of {source} was read, and fits"
-            others = {s.name: s.content for s in secrets.values() if s is not secret}
+            others = {s.name: s.content for s in secrets.values() if s.name != secret.name}
             flawed = damage.finding(where, secret, identity, content, files, others)
             yield from check_for_unfilled_placeholders(where, secret.content, content.keys())
             yield flawed or Finding(Level.OK, where, message)

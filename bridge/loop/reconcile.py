@@ -18,6 +18,7 @@ from bridge.decide.status.unchecked import (
     generations_to_precheck,
     with_reasons_for_skipped_precheck,
 )
+from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import Cancelled, SwarmError
 from bridge.evidence.auditor import Auditor, PendingEvidence
 from bridge.evidence.records import RecordAuthor
@@ -353,6 +354,7 @@ class Reconciler:
             self._action_log.set_view(world.swarm)
             due = replace(cycle, plan=plan).plan_without_postponed_actions
             self._applier.update_label_copies(world.swarm, self._must_not_act)
+            self._applier.field_names = FieldNames(cycle.resolved.desired, world.swarm)
             outcomes = self._applier.apply(due, self._must_not_act)
             self._observer.invalidate_cache_after_actions(outcomes)
             self._copy_new_labels_at_once(outcomes)

@@ -384,7 +384,7 @@ class _AliasSwitch:
         action = SwitchAlias(
             secret=secret.name,
             version=version,
-            content=secret.content,
+            content=secret.content.for_files(version.as_stored_in_labels.files),
             removes=outdated,
             creates=created,
             relabels=unchanged,

@@ -83,15 +83,26 @@ def alias_state_of(
         pair for pair in configured if pair[1].lower() not in swarm.secret_by_lower_name
     )
     held = min(_versions_held_by(present, swarm), key=by_order, default=None)
-    urgent = bool(missing) or (held is not None and _is_unsafe_to_deploy(held, target))
+    urgent = any(not _comes_after(held, file, target) for file, _ in missing)
+    urgent = urgent or (held is not None and _is_unsafe_to_deploy(held, target))
     due = _version_aliases_should_hold(target, held, partly_proved, context, urgent=urgent)
     returned_to = _version_to_restore_after_failed_rollback(target, swarm)
     if returned_to and _should_alias_undo_rollback(returned_to, due):
         # The next deploy would bring back the value on which a service has just failed.
         due = returned_to
         urgent = True
+    missing = tuple(pair for pair in missing if not _comes_after(due, pair[0], target))
+    urgent = urgent or bool(missing)
     aliases = AliasState(present=present, missing=missing, held=held, urgent=urgent, due=due)
     return _with_aliases_to_recreate_or_relabel(aliases, due, target, context) if due else aliases
+
+
+def _comes_after(version: SecretVersion | None, file: str, target: SecretTarget) -> bool:
+    """Return whether a file was added after a KV version, so that its alias awaits a later one."""
+    if version is None or target.secret.leased or file in version.as_stored_in_labels.files:
+        return False
+    newest = target.newest_usable
+    return bool(target.create or target.hold or (newest and file in newest.files))
 
 
 def _should_alias_undo_rollback(returned_to: SecretVersion, due: SecretVersion | None) -> bool:
@@ -141,7 +152,7 @@ def _with_aliases_to_recreate_or_relabel(
     """Return ``aliases`` with the changes filled in that make all of them hold ``due``."""
     outdated, unchanged = [], []
     for alias in aliases.present:
-        if alias.version_id == due.id:
+        if alias.version_id == due.id or _comes_after(due, alias.file, target):
             continue
         if not _alias_has_same_bytes(alias, due, target):
             outdated.append(alias)
@@ -322,14 +333,15 @@ def why_value_unavailable(
     secret, name = target.secret, version.docker_name
     # an alias can have a file whose own Docker secret was removed
     created = version.as_stored_in_labels
-    if any(file not in created.files for file, _ in secret.aliases):
+    lacking = (file for file, _ in secret.aliases if file not in created.files)
+    if any(not _comes_after(version, file, target) for file in lacking):
         return f"{name} was made with other files than the configuration has now"
     if secret.source.is_issued_once:
         # A command does not see the leader's memory.
         if name in context.memory.values or context.vault.inferred:
             return None
         return f"the value of {name} cannot be read back from Vault or Docker"
-    if created.shape not in ("", secret.content.shape):
+    if created.shape not in ("", secret.content.for_files(created.files).shape):
         return f"{name} was made in another format than the configuration has now"
     document = context.vault.result_for(secret.source)
     if secret.leased or isinstance(document, Unreadable) or context.vault.inferred:

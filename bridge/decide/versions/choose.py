@@ -124,7 +124,7 @@ def _with_config_applied_to_create_action(target: SecretTarget, context: Context
         return replace(target, create=replace(create, aliased=True))
     if context.rollout.skips_unchanged and isinstance(create, CreateSecret):
         needed = (v for v in target.mirrors if v.id in swarm.needed_secret_ids and not v.leased)
-        keepable = [version for version in needed if version.shape == secret.content.shape]
+        keepable = [v for v in needed if v.shape == secret.content.for_files(v.files).shape]
         ids = tuple(version.id for version in keepable)
         return replace(
             target,

@@ -10,20 +10,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from bridge.decide.decision import Decision
+from bridge.decide.inputs.fields import require_usable_names
 from bridge.decide.inputs.trees import tree_that_provides_secret
+from bridge.errors import ContentRefused
 from bridge.model.advice.step import Shell, Step, Steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.cycle.actions import CreateSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, docker_names_of_extra_files
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import INSTANCE
+from bridge.model.versions.labels import INSTANCE, REMADE
+from bridge.model.versions.names import candidate_docker_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +65,40 @@ def taken_name_of_version(
             is_ours = holder.labels.get(INSTANCE) == instance and swarm.is_managed(holder.id)
             return TakenName(None if is_ours else holder)
     return None
+
+
+class FieldNames:
+    """Allots the names of new versions with ``files: all``, once their fields are read.
+
+    Use one object for a whole plan, since two of its versions may want the same name.
+    """
+
+    def __init__(self, desired: Desired, swarm: SwarmView) -> None:
+        self._desired = desired
+        self._swarm = swarm
+
+    @cached_property
+    def _secrets(self) -> dict[str, DesiredSecret]:
+        return {secret.name: secret for secret in self._desired.secrets}
+
+    @cached_property
+    def _owners(self) -> dict[str, str]:
+        # Reversed, so that an entry wins over a tree.
+        secrets = reversed(self._desired.secrets)
+        return {name.lower(): secret.name for secret in secrets for name in secret.own_names}
+
+    def allot(self, action: CreateSecret, fields: Collection[str]) -> CreateSecret:
+        """Return the action with a file for each field. Raises ``ContentRefused``."""
+        if not action.content.every_field:
+            return action
+        require_usable_names(action.secret, fields, self._owners)
+        secret = self._secrets[action.secret].with_fields(fields)
+        self._owners.update((name.lower(), secret.name) for name in secret.own_names)
+        instance, remade = self._desired.instance, int(action.labels.get(REMADE, 0))
+        for name in candidate_docker_names(secret.first_file_base_name, action.identity, remade):
+            if not taken_name_of_version(secret, name, instance, self._swarm, self._owners):
+                return replace(action, content=secret.content, docker_name=name)
+        raise ContentRefused(Reason.NOT_OWNED, "its Docker secret names are taken")
 
 
 def report_taken_alias_names(secret: DesiredSecret, desired: Desired, swarm: SwarmView) -> Decision:

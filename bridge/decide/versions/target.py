@@ -411,7 +411,11 @@ def _with_action_to_mirror_current_version(
     if copies and higher:
         return replace(target, outlived=higher)  # Vault was restored, and written to since
     if copies and needs_recreating(copies[0], secret, swarm):
-        return _with_action_to_recreate_removed_version(target, copies[0], instance, swarm, memory)
+        why = f"a Docker secret of version {current.version} was removed"
+        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
+    if copies and _lacks_only_added_files(copies[0], secret):
+        why = "a file was added to the configuration"
+        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
     if copies and not _is_resync_due(secret, copies, swarm):
         return target  # the usual case: the current version is mirrored
     if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
@@ -496,10 +500,24 @@ def _files_services_need(
             yield from wanted - {ref.file for ref in listed.references_to([version.id])}
 
 
-def _with_action_to_recreate_removed_version(
-    target: SecretTarget, version: SecretVersion, instance: str, swarm: SwarmView, memory: Memory
+def _lacks_only_added_files(version: SecretVersion, secret: DesiredSecret) -> bool:
+    """Return whether a version differs from the configuration only by files added since."""
+    if not version.file or version.shape == secret.content.shape:
+        return False
+    if version.quarantined or secret.source.not_remade:
+        return False  # a replacement of a quarantined version would be tried again (I11)
+    return version.shape == secret.content.for_files(version.files).shape
+
+
+def _with_action_to_recreate(
+    target: SecretTarget,
+    version: SecretVersion,
+    why: str,
+    instance: str,
+    swarm: SwarmView,
+    memory: Memory,
 ) -> SecretTarget:
-    """Return ``target`` with the action that mirrors Vault's current version again after a removal.
+    """Return ``target`` with the action that mirrors Vault's current version again.
 
     If the Docker secret cannot be created, ``target`` gets a hold instead.
     """
@@ -509,7 +527,6 @@ def _with_action_to_recreate_removed_version(
     if isinstance(creation, Hold):
         return replace(target, hold=creation)
     labels = {**creation.labels, REMADE: str(remade)} if remade else creation.labels
-    why = f"a Docker secret of version {version.identity.version} was removed"
     return replace(target, create=replace(creation, labels=labels, why=why))
 
 

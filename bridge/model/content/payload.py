@@ -54,6 +54,8 @@ def render_files(
             has already rendered, and may be empty. Fields of an issued credential that are not
             strings are converted to text instead of refused, since users cannot correct them.
     """
+    if content.every_field and not content.files:
+        content = content.for_files(fields)
     values = {}
     for file, file_content in content.by_file.items():
         as_text = issued is not None and file_content.format in (Format.RAW, Format.DOTENV)
@@ -73,6 +75,8 @@ def render_files(
 
 def fields_used(content: Content) -> frozenset[str] | None:
     """Return the names of the fields that a version's files use; None if they may use all."""
+    if content.every_field:
+        return None
     used: set[str] = set()
     for file_content in content.by_file.values():
         if file_content.field is not None:
