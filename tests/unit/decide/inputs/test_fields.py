@@ -1,0 +1,198 @@
+"""With `files: all`, each field of a path is a file, and nobody lists them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from bridge.decide.commands.selection import SecretSelection
+from bridge.model.configuration.desired import (
+    MAX_FILES,
+    Content,
+    Desired,
+    DesiredSecret,
+    FileFields,
+    Format,
+    Mapping,
+    Rollout,
+    Tree,
+)
+from bridge.model.reasons import Reason, State
+from bridge.model.versions.documents import PathList
+from bridge.operate.requests import Operator
+from bridge.report.status.exits import sync_exit_code
+from bridge.sources.kv.source import KvPath, KvPrefix
+from tests.model.harness.bench import Bench
+from tests.support.fakes.store import secrets_of
+
+ALL = Content(format=Format.FILES, every_field=True)
+TREE = Tree(
+    place=KvPrefix("", "kv", "swarm"), name="shop_{path}", content=ALL, mirror_all=True, alias=True
+)
+ENTRY = TREE.secret("shop_api", KvPath("", "kv", "swarm/api"))
+
+
+def listing(*fields):
+    files = tuple((field, Content(format=Format.RAW, field=field)) for field in fields)
+    aliases = tuple((field, f"shop_api_{field}") for field in fields)
+    return replace(ENTRY, content=Content(format=Format.FILES, files=files), aliases=aliases)
+
+
+class Shop(Bench):
+    """The path `api`, whose fields DB and KEY are mounted by the services `db` and `pay`."""
+
+    def __init__(self, entry: DesiredSecret | None = None):
+        super().__init__()
+        self.vault.lists = SimpleNamespace(list_paths=self._list)
+        self.desired = Desired(
+            instance="default",
+            secrets=(entry,) if entry else (),
+            trees=() if entry else (TREE,),
+            rollout=Rollout(bake=3.0, skips_unchanged=True),
+        )
+        self.fields = {}
+        self.holds = set()
+        self.patch(DB="db-1", KEY="key-1")
+        self.services = {"db": self.deploy("db", "DB"), "pay": self.deploy("pay", "KEY")}
+        self.cycles_come_to_rest()
+
+    def _list(self, _prefix, **_):
+        return PathList(tuple(path.removeprefix("swarm/") for path in sorted(self.vault.documents)))
+
+    def a_plan_is_made(self, world, plan):
+        super().a_plan_is_made(world, plan)
+        self.holds |= {hold.reason for hold in plan.holds if not hold.waits}
+
+    def deploy(self, name, field):
+        alias = self.look().secret_by_lower_name[f"shop_api_{field}".lower()]
+        file = {"Name": field, "UID": "0", "GID": "0", "Mode": 0o444}
+        reference = {"SecretID": alias.id, "SecretName": alias.name, "File": file}
+        return self.swarm.deploy(name, 1, "rollback", secrets=[reference])
+
+    def patch(self, **fields):
+        self.fields = self.fields | fields
+        self.vault.put("swarm/api", self.fields)
+        self.cycles_come_to_rest()
+
+    def aliases(self):
+        aliases = self.look().alias_by_id.values()
+        return {alias.name: self.swarm.value(alias.id) for alias in aliases}
+
+    def mounted(self, name):
+        spec = self.swarm.service(self.look().service_by_name[name].id)["Spec"]
+        references = secrets_of(spec["TaskTemplate"])
+        return {ref["File"]["Name"]: self.swarm.value(ref["SecretID"]) for ref in references}
+
+    def tasks(self, name):
+        return {task.id for task in self.look().tasks_by_service[self.services[name]]}
+
+    def exit_code(self, name):
+        return sync_exit_code(SecretSelection(self.desired, [name]).filter_plan(self.plan, 0.0))
+
+    @property
+    def condition(self):
+        return next(each for each in self.plan.conditions if each.name == "shop_api")
+
+
+@pytest.fixture(params=[None, ENTRY], ids=["tree", "entry"])
+def shop(request):
+    return Shop(request.param)
+
+
+@pytest.mark.parametrize("field", ["MAIL", "A_FIRST"])
+def test_an_added_field_gets_its_alias_and_restarts_nothing(shop, field):
+    before = shop.tasks("db"), shop.tasks("pay")
+    shop.patch(**{field: "new"})
+    assert shop.aliases() == {
+        "shop_api_DB": "db-1",
+        "shop_api_KEY": "key-1",
+        f"shop_api_{field}": "new",
+    }
+    assert (shop.tasks("db"), shop.tasks("pay")) == before
+    assert shop.condition.state == State.SYNCED
+    assert not shop.holds
+    assert not shop.plan.notices
+
+
+@pytest.mark.parametrize("added", [{}, {"MAIL": "new"}])
+def test_a_rotation_restarts_only_the_services_that_mount_the_field(shop, added):
+    before = shop.tasks("db")
+    shop.patch(KEY="key-2", **added)
+    assert shop.mounted("pay") == {"KEY": "key-2"}
+    assert shop.aliases() == {f"shop_api_{field}": value for field, value in shop.fields.items()}
+    assert shop.tasks("db") == before
+    assert not shop.holds
+
+
+def test_a_rollback_past_an_added_field_restores_the_other_aliases(shop):
+    shop.patch(KEY="key-2", MAIL="new")
+    Operator(shop.swarm, shop.desired, clock=shop.clock).rollback("shop_api", 1, "")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("pay") == {"KEY": "key-1"}
+    assert shop.aliases()["shop_api_KEY"] == "key-1"
+
+
+@pytest.mark.parametrize("field", ["a b", "key", "", "x" * 50, "MAIL_"])
+def test_a_field_without_a_usable_name_is_named_and_holds_the_version(shop, field):
+    before = shop.aliases()
+    shop.patch(**{field: "new"})
+    assert shop.condition.reason == Reason.FORMAT_CANNOT_HOLD
+    assert repr(field) in shop.condition.message
+    assert shop.aliases() == before
+
+    del shop.fields[field]
+    shop.patch(MAIL="new")
+    assert shop.aliases() == before | {"shop_api_MAIL": "new"}
+
+
+def test_the_limit_of_fields_is_stated():
+    shop = Shop()
+    shop.patch(**{f"F{number}": "x" for number in range(MAX_FILES - 1)})
+    assert f"at most {MAX_FILES}" in shop.condition.message
+
+
+def test_a_field_and_a_path_keep_the_name_that_they_had_first():
+    shop = Shop()
+    shop.vault.put("swarm/api/KEY", {"X": "other"})
+    shop.vault.put("swarm/api/mail", {"TOKEN": "other"})
+    shop.cycles_come_to_rest()
+    assert [hold.reason for hold in shop.plan.holds] == [Reason.NAME_CLASH]
+    shop.patch(mail_TOKEN="new")
+    assert "'mail_TOKEN'" in shop.condition.message
+    assert shop.aliases()["shop_api_mail_TOKEN"] == "other"
+
+
+def test_a_listed_service_gets_each_field_or_the_one_that_it_names():
+    shop = Shop(ENTRY)
+    for name in ("every", "one"):
+        shop.swarm.deploy(name, 1, "rollback", secrets=[])
+    services = (Mapping("every"), Mapping("one", (FileFields(target="key", file="KEY"),)))
+    shop.desired = replace(shop.desired, secrets=(replace(ENTRY, services=services),))
+    shop.patch(MAIL="new")
+    assert shop.mounted("every") == shop.aliases()
+    assert shop.mounted("one") == {"key": "key-1"}
+
+
+def test_a_file_added_to_a_list_is_created_at_once_and_restarts_nothing():
+    shop = Shop(listing("DB", "KEY"))
+    shop.patch(MAIL="new")
+    before = shop.tasks("db"), shop.tasks("pay")
+    shop.desired = replace(shop.desired, secrets=(listing("MAIL", "DB", "KEY"),))
+    shop.cycles_come_to_rest()
+    assert shop.aliases()["shop_api_MAIL"] == "new"
+    assert (shop.tasks("db"), shop.tasks("pay")) == before
+    assert not shop.holds
+    assert not shop.plan.notices
+
+
+def test_a_listed_file_whose_field_is_missing_comes_with_the_field():
+    shop = Shop(listing("DB", "KEY"))
+    shop.desired = replace(shop.desired, secrets=(listing("DB", "KEY", "MAIL"),))
+    shop.cycles_come_to_rest()
+    assert shop.condition.reason == Reason.FIELD_MISSING
+    before = shop.tasks("db"), shop.tasks("pay")
+    shop.patch(MAIL="new")
+    assert shop.aliases()["shop_api_MAIL"] == "new"
+    assert (shop.tasks("db"), shop.tasks("pay")) == before
