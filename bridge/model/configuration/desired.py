@@ -256,7 +256,7 @@ class LeaseRules:
 _NON_CREDENTIAL_NAMES = frozenset(("user", "username", "host", "port", "ca"))
 
 
-def _may_be_a_credential(name: str) -> bool:
+def may_be_a_credential(name: str) -> bool:
     """Guess whether a field or file holds a credential, from the last word of its name.
 
     For example, ``db_user`` ends in ``user``, and so does not count as a credential.
@@ -320,7 +320,7 @@ class DesiredSecret:
         return frozenset(
             file
             for file, content in self.content.files
-            if not configured.get(file, _may_be_a_credential(content.field or file))
+            if not configured.get(file, may_be_a_credential(content.field or file))
         )
 
     @property

@@ -48,6 +48,7 @@ class EarlierContent:
             even if the bytes differ.
         newest_good: The date of the newest content that was good, RFC 3339.
         ageless: The files whose age is ignored.
+        versions: The existing versions, newest first.
     """
 
     dates: Mapping[str, ContentDates] = field(default_factory=dict)
@@ -55,6 +56,7 @@ class EarlierContent:
     recreated: ContentDates | None = None
     newest_good: str | None = None
     ageless: frozenset[str] = frozenset()
+    versions: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -658,14 +658,14 @@ class SwarmView:
         return version.identity
 
     @cached_property
-    def used_numbers_by_path(self) -> Mapping[tuple[Source, str], tuple[int, ...]]:
-        """The numbers of the Vault versions in use, by source and by the path's creation time.
+    def used_identities_by_path(self) -> Mapping[tuple[Source, str], tuple[Identity, ...]]:
+        """The Vault versions in use, by source and by the path's creation time.
 
         A path that is deleted and created again reuses its numbers, and such versions must never be
         confused (I12).
         """
         return group_by_key(
-            ((identity.source, identity.path_created), identity.version)
+            ((identity.source, identity.path_created), identity)
             for identity in self.identities_in_use
         )
 
