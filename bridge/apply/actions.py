@@ -27,6 +27,7 @@ from bridge.apply.contents import (
     stored_files,
 )
 from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
+from bridge.apply.field_record import FieldComparer
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import SecretRemover
@@ -81,6 +82,7 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import (
     CONTENT,
     CONTENT_ORIGIN,
+    FIELDS,
     FILE,
     REMADE,
     REPLACES,
@@ -104,6 +106,12 @@ from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
 from bridge.sources.kinds import kind_of
 
 _MAX_UPDATE_ATTEMPTS = 3
+
+_MAX_RECORD_LENGTH = 32_000
+"""Characters of the label ``fields``, enough for hundreds. Other Docker secrets keep copies of it.
+
+A version with more fields gets no record, and counts as not compared.
+"""
 
 _SMALLEST_BATCH = 2
 """Fewest rollout records for one Docker secret that are written in a single request."""
@@ -367,12 +375,12 @@ class Applier:
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
         labels = {**action.labels, **lease_labels, **damage.labels}
-        return self._create_secrets_with_history_labels(action, data, labels, comparer, read)
+        return self._create_secrets_with_history_labels(action, version, labels, comparer, read)
 
     def _create_secrets_with_history_labels(
         self,
         action: CreateSecret,
-        data: FileContents,
+        version: RenderedVersion,
         labels: dict[str, str],
         comparer: ContentComparer,
         read: ReadVersion,
@@ -383,12 +391,16 @@ class Applier:
         that holds the same bytes, nothing is created. Only its label ``shape`` is updated, which
         records the settings with which the content was rendered.
         """
+        data = version.files
         if action.former and has_content(self._swarm, stored_files(action, action.former), data):
             write_labels(self._swarm, action.former[0], {SHAPE: action.labels[SHAPE]})
             return Outcome(action, Result.DONE, f"{action.former[1]} holds the same bytes")
         labels = labels | labels_naming_equal_secrets(self._swarm, action, data, comparer)
         if action.content.lease:
             labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
+        record = FieldComparer(action, version.fields, comparer, read).record()
+        if len(text := record.write()) <= _MAX_RECORD_LENGTH:
+            labels[FIELDS] = text
         dates = content_dates_of(self._vault, comparer, action, data, read=read)
         if dates:
             labels[CONTENT] = dates.write()

@@ -12,8 +12,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from bridge.apply.contents import FileContents
-from bridge.apply.new_flaws import new_flaws, read_kv_fields
-from bridge.apply.version_reader import ReadVersion
+from bridge.apply.new_flaws import new_flaws
+from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
 from bridge.model.content.certificates import certificate_flaws, halves_of_pairs, has_pem

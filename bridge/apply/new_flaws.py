@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from bridge.apply.version_reader import ReadVersion
-from bridge.errors import VaultRefused
+from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.model.content.flaws import DamageSign, Flaw
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
@@ -42,16 +41,6 @@ def new_flaws(
             former = read_kv_fields(version, read)
             remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
-
-
-def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
-    """Return an earlier version's fields; None if Vault cannot supply them."""
-    if version.identity.is_hand_made or version.identity.source.leased:
-        return None
-    try:
-        return read(version.identity)
-    except VaultRefused:
-        return None  # it is deleted, or its path has left the policy
 
 
 def _is_new_flaw(

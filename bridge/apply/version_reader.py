@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import cache
 
+from bridge.errors import VaultRefused
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
@@ -19,3 +21,13 @@ def version_reader(vault: Vault) -> ReadVersion:
     The cache holds secret values, so keep the function for one action only.
     """
     return cache(lambda identity: kind_of(identity.source).read_version(vault, identity))
+
+
+def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, object] | None:
+    """Return an earlier version's fields; None if Vault cannot supply them."""
+    if version.identity.is_hand_made or version.identity.source.leased:
+        return None
+    try:
+        return read(version.identity)
+    except VaultRefused:
+        return None  # it is deleted, or its path has left the policy

@@ -239,6 +239,7 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
         recreated=_content_dates_kept_when_mirrored_again(copies, target, dates),
         newest_good=max(good, key=parse_nanoseconds, default=None),
         ageless=ageless,
+        versions=tuple(target.all_versions),
     )
     return replace(target, create=replace(create, earlier_content=earlier))
 

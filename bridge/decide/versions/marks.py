@@ -21,13 +21,14 @@ from dataclasses import replace
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import (
+    freed_fields,
     may_be_in_crash_loop,
-    version_ids_with_needed_value,
 )
 from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import RequestCommand
+from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -55,17 +56,17 @@ def plan_unused_labels(
         return []  # an operator's rollback rewrites these marks in this cycle
 
     newest, *older = target.mirrors
-    needed = version_ids_with_needed_value(newest, older, swarm, now, has_hand_made=has_hand_made)
-    withdrawals = [_drop_unused_label_action(v) for v in older if v.unused and v.id in needed]
+    freed = freed_fields(newest, older, swarm, now, has_hand_made=has_hand_made)
+    withdrawals = [_drop_unused_label_action(v) for v in older if v.unused and v.id not in freed]
 
     free = [
         version
         for version in _replaced_versions_without_unused_label(target, swarm)
-        if version.id not in needed
+        if version.id in freed
     ]
     if free and may_be_in_crash_loop(newest, swarm, now):
         return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
-    return withdrawals + [_add_unused_label_action(version, now) for version in free]
+    return withdrawals + [_add_unused_label_action(v, freed[v.id], swarm, now) for v in free]
 
 
 def _replaced_versions_without_unused_label(
@@ -98,8 +99,13 @@ def _replaced_versions_without_unused_label(
     return [version for version in unmarked if version.identity in swarm.identities_declared_unused]
 
 
-def _add_unused_label_action(version: SecretVersion, now: float) -> Annotate:
-    why = "no service or task uses it: you can revoke the values that the newest version replaced"
+def _add_unused_label_action(
+    version: SecretVersion, freed: FreedFields, swarm: SwarmView, now: float
+) -> Annotate:
+    why = "no service or task uses it"
+    # As in `status`, nobody is told to revoke a value that has worked nowhere.
+    if freed.is_compared and version.identity in swarm.working_identities:
+        why += f": you can revoke its {', '.join(freed.fields) or 'value'}"
     return Annotate.for_version(
         version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)}
     )

@@ -10,15 +10,60 @@ Labels, ``status`` and the status in Vault all use these rules, so that they agr
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.same_content import (
+    FreedFields,
+    replaced_fields,
     version_ids_with_same_value,
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_nanoseconds
+
+
+def freed_fields(
+    newest: SecretVersion,
+    older: Sequence[SecretVersion],
+    swarm: SwarmView,
+    now: float,
+    *,
+    has_hand_made: bool = False,
+) -> dict[str, FreedFields]:
+    """Return the former values that no task has any more, by the id of their version.
+
+    Whoever calls them revocable must also see the label ``unused``, which shows that the newest
+    version works.
+
+    Args:
+        has_hand_made: Whether some hand-made Docker secret may have an older value from the same
+            Vault path. All older versions count as needed then, since any of them may have that
+            value.
+    """
+    is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
+    if has_hand_made or is_unconfirmed or has_recent_failures(newest, swarm, now):
+        return {}  # the newest may yet turn out to be bad
+    needed = version_ids_with_same_value(newest, older)
+    if newest.quarantined:
+        # Services are about to roll back. Revoking the previous value would lock them out.
+        needed.update([version.id for version in older if not version.quarantined][:1])
+
+    freed = {}
+    for version in older:
+        replaced = replaced_fields(version, newest)
+        if replaced is None or version.id in needed or _is_version_in_use(version, newest, swarm):
+            continue
+        in_use = [f for f in replaced.fields if _is_value_in_use(f, version, newest, swarm)]
+        fields = tuple(name for name in replaced.fields if name not in in_use)
+        if not in_use:
+            freed[version.id] = replaced
+        elif fields and version.unused:
+            # A field that was freed stays so while the next rotation replaces another.
+            freed[version.id] = replace(replaced, fields=fields, pending=tuple(in_use))
+    return freed
 
 
 def version_ids_with_needed_value(
@@ -29,44 +74,57 @@ def version_ids_with_needed_value(
     *,
     has_hand_made: bool = False,
 ) -> set[str]:
-    """Return the ids of the older versions whose value is in use, or may be needed again.
-
-    Args:
-        has_hand_made: Whether some hand-made Docker secret may have an older value from the same
-            Vault path. All older versions count as needed then, since any of them may have that
-            value.
-    """
-    if has_hand_made:
-        return {version.id for version in older}  # the hand-made value may equal any of them
-    is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
-    if is_unconfirmed or has_recent_failures(newest, swarm, now):
-        return {version.id for version in older}  # the newest may yet turn out to be bad
-    same = version_ids_with_same_value(newest, older)
-    needed = {v.id for v in older if v.id in same or _is_version_value_in_use(v, newest, swarm)}
-    if newest.quarantined:
-        # Services are about to roll back. Revoking the previous value would lock them out.
-        needed.update([version.id for version in older if not version.quarantined][:1])
-    return needed
+    """Return the ids of the older versions with a replaced value in use, or with none replaced."""
+    freed = freed_fields(newest, older, swarm, now, has_hand_made=has_hand_made)
+    return {v.id for v in older if v.id not in freed or freed[v.id].pending}
 
 
-def _is_version_value_in_use(
-    version: SecretVersion, newest: SecretVersion, swarm: SwarmView
-) -> bool:
+def _is_version_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
     # This includes tasks on a node that is down, rollback targets, and other secrets of the path.
     if version.identity in swarm.identities_in_use:
         return True
-    # Another secret of the path may still be on an earlier version that had the same value.
-    identity = version.identity
-    if version.since:
-        in_use = swarm.used_numbers_by_path.get((identity.source, identity.path_created), ())
-        if any(version.since.version <= number < identity.version for number in in_use):
-            return True
+    # Another secret of the path may still be on an earlier version that had the same bytes.
+    if version.since and _is_any_used_between(
+        version, version.since.created, version.identity.created, swarm
+    ):
+        return True
     if not swarm.standing_in_files:
         return False  # no skipped service keeps any file
     # A service that skips updates may keep an unchanged file for ever. That file counts as a use
     # only if its bytes differ from those of the newest version.
     kept = (file.id for file in version.files.values() if file.id in swarm.standing_in_files)
     return not newest.unchanged.issuperset(kept)
+
+
+def _is_value_in_use(
+    name: str, version: SecretVersion, newest: SecretVersion, swarm: SwarmView
+) -> bool:
+    """Return whether any secret uses a Vault version that may have a field's value in ``version``.
+
+    Those are all from the value's first write until its last replacement, since this secret has not
+    seen each of them.
+    """
+    if version.fields is None:
+        return False
+    date = version.fields.dates[name]
+    own = swarm.versions_of(newest.instance, newest.secret)
+    dates = {v.identity: v.fields.dates.get(name) for v in (version, *own) if v.fields}
+    holders = [identity for identity in dates if dates[identity] == date]
+    if not swarm.identities_in_use.isdisjoint(holders):
+        return True
+    last = max((holder.created for holder in holders), key=parse_nanoseconds)
+    later = (d for d in dates.values() if d and parse_nanoseconds(d) > parse_nanoseconds(last))
+    replaced_at = min(later, key=parse_nanoseconds, default=last)
+    return _is_any_used_between(version, date, replaced_at, swarm)
+
+
+def _is_any_used_between(version: SecretVersion, start: str, end: str, swarm: SwarmView) -> bool:
+    """Return whether a version of this path is in use that Vault wrote between two times."""
+    path = version.identity.source, version.identity.path_created
+    return any(
+        parse_nanoseconds(start) <= parse_nanoseconds(used.created) < parse_nanoseconds(end)
+        for used in swarm.used_identities_by_path.get(path, ())
+    )
 
 
 def has_recent_failures(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:

@@ -1,21 +1,76 @@
-"""Finds the versions of a secret that have the same bytes, or the same value."""
+"""Finds the versions of a secret that have the same bytes, or the same value in a field."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
+from bridge.model.configuration.desired import Format, may_be_a_credential
 from bridge.model.stored.secret_version import SecretVersion
 
 
-def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
-    """Return the ids of the versions with the newest version's value, ignoring a final newline.
+@dataclass(frozen=True, kw_only=True, slots=True)
+class FreedFields:
+    """The values of a former version that the newest version no longer has.
 
-    The value of these versions is still current, so it must not be revoked. A program may still
-    treat the newline as a difference. So use ``version_ids_with_same_bytes`` to ask whether a
+    Attributes:
+        fields: The fields that were replaced or removed; empty if no record has their names.
+        kept: The version's other fields, whose values must stay valid.
+        pending: The fields that were replaced too, but whose value some task still has.
+        is_compared: Whether the values are known to differ. Otherwise they only count as replaced.
+    """
+
+    fields: tuple[str, ...] = ()
+    kept: tuple[str, ...] = ()
+    pending: tuple[str, ...] = ()
+    is_compared: bool
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether every credential of the version is freed; a user or host name may stay."""
+        return self.is_compared and not (self.pending or any(map(may_be_a_credential, self.kept)))
+
+
+def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields | None:
+    """Return the fields whose value in ``former`` the newest version lacks; None if it has all.
+
+    This asks only the records of fields. ``version_ids_with_same_value`` also asks the labels that
+    name equal Docker secrets, which versions without a record have too.
+    """
+    old, new = former.fields, newest.fields
+    names: set[str] = set()
+    freed: set[str] = set()
+    if new and old and not old.dates.keys().isdisjoint(new.dates):
+        names = set(old.dates)
+        # A field that the configuration no longer reads is still in Vault, and may be in use.
+        in_vault = names.intersection(new.unread)
+        freed = {name for name in names - in_vault if old.dates[name] != new.dates.get(name)}
+    elif new and not old and new.former and new.former.id == former.id:
+        freed = set(new.replaced)
+        if former.shape == newest.shape and not newest.shape.startswith(f"{Format.RAW}:"):
+            freed.update(new.removed)
+        names = freed.union(new.unchanged)
+    if new and names:
+        kept = tuple(sorted(names - freed))
+        is_compared = freed.isdisjoint(new.uncompared)
+        result = FreedFields(fields=tuple(sorted(freed)), kept=kept, is_compared=is_compared)
+        return result if freed else None
+
+    # Other bytes show another value only if both files are one and the same field.
+    shapes = {tuple(v.shape.split(":")[:2]) for v in (former, newest) if v.shape}
+    is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
+    return FreedFields(is_compared=is_one_field)
+
+
+def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
+    """Return the ids of the versions of which the newest has replaced no value.
+
+    Their values are still current, so none may be revoked. The files may still differ, by a final
+    newline, an added field or their format. So use ``version_ids_with_same_bytes`` to ask whether a
     service works the same on two versions.
     """
     same = version_ids_with_same_bytes(newest, older)
+    same.update(version.id for version in older if _has_only_current_values(version, newest))
     versions = (newest, *older)
     if not any(version.alike for version in versions):
         return same
@@ -27,6 +82,14 @@ def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVer
                 same.add(other.id)
                 pending.append(other)
     return same
+
+
+def _has_only_current_values(version: SecretVersion, newest: SecretVersion) -> bool:
+    # The labels `same` form a chain, which breaks when a version in between is destroyed.
+    has_same_dates = newest.dated and newest.dated.files == version.content_dates.files
+    if has_same_dates and version.shape == newest.shape:
+        return True
+    return replaced_fields(version, newest) is None
 
 
 def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:

@@ -17,6 +17,7 @@ from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_extra_files
+from bridge.model.stored.field_record import FieldRecord
 from bridge.model.stored.leased import Leased, lease_digest
 from bridge.model.stored.marks import (
     FAILURE_CAUSES,
@@ -42,6 +43,7 @@ from bridge.model.versions.labels import (
     DELETION,
     DEPLOY,
     FAILED,
+    FIELDS,
     FILE,
     FLAWS,
     GOOD,
@@ -122,6 +124,8 @@ class SecretVersion:
             file of this version. Only versions in which some file differs by a trailing newline are
             listed.
         dated: The content dates from its label, if it has one: see ``content_dates``.
+        fields: The record of its fields; None if it was issued, adopted, or mirrored by a release
+            without that label.
         flaws: The signs of damage with which it was mirrored, as a message.
         is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
@@ -169,6 +173,7 @@ class SecretVersion:
     unchanged: frozenset[str] = frozenset()
     alike: frozenset[str] = frozenset()
     dated: ContentDates | None = None
+    fields: FieldRecord | None = None
     flaws: str | None = None
     is_warned_of: bool = False
     aliased: str = ""
@@ -810,6 +815,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         else _EMPTY_SET,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
+        fields=FieldRecord.read(labels[FIELDS]) if FIELDS in labels else None,
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
         aliased=labels.get(ALIASED, ""),

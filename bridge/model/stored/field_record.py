@@ -1,0 +1,89 @@
+"""The label that says which fields a version reads, and how they differ from the former version's.
+
+Say that version 2 replaces `STRIPE_KEY` and keeps `DB_PASSWORD`. The first field is then dated like
+version 2, and the second like version 1. So two versions have the same value in a field if they
+give it the same date, even after all versions in between are gone.
+
+The label has names and Vault's times, and nothing that is derived from a value.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from dataclasses import asdict, dataclass, field
+
+from bridge.errors import PARSE_ERRORS
+from bridge.model.configuration.desired import may_be_a_credential
+from bridge.model.stored.replaced import ReplacedVersion
+from bridge.model.text.times import parse_nanoseconds
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class FieldRecord:
+    """The fields of a KV version, as the bridge found them when it mirrored the version.
+
+    A trailing newline is no change. The attributes' names are the label's keys.
+
+    Attributes:
+        dates: For each field that the secret reads, when Vault first had its value; RFC 3339.
+        unread: The path's other fields.
+        files: The fields that each of the secret's ``files`` reads; empty without ``files``.
+        former: The newest version that had worked, or else the newest; None for a first version.
+        replaced: The fields that had another value in ``former``, with the date of that value.
+        added, removed: The differences from ``former`` among all the path's fields, since the
+            secret does not read a misspelt one.
+        uncompared: The fields whose value counts as new only because the version before that value
+            could not be read. Later versions with the same value repeat the name.
+    """
+
+    dates: Mapping[str, str]
+    unread: tuple[str, ...] = ()
+    files: Mapping[str, Collection[str]] = field(default_factory=dict)
+    former: ReplacedVersion | None = None
+    replaced: Mapping[str, str] = field(default_factory=dict)
+    added: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
+    uncompared: tuple[str, ...] = ()
+
+    @property
+    def unchanged(self) -> tuple[str, ...]:
+        """The fields that the secret reads, and that were neither replaced nor added."""
+        return tuple(sorted(self.dates.keys() - self.replaced.keys() - set(self.added)))
+
+    def fields_that_age(self, ageless_files: Collection[str]) -> set[str]:
+        """Return the fields that somebody is expected to rotate; all if there is no such field."""
+        counted: set[str] = set()
+        for file, names in (self.files or {"": self.dates}).items():
+            if file not in ageless_files:
+                counted.update(names if len(names) == 1 else filter(may_be_a_credential, names))
+        return counted or set(self.dates)
+
+    def write(self) -> str:
+        """Serialise the record for a version's label ``fields``."""
+        label = {key: value for key, value in asdict(self).items() if value or key == "dates"}
+        return json.dumps(label, separators=(",", ":"))
+
+    @classmethod
+    def read(cls, text: str) -> FieldRecord | None:
+        """Parse a version's label ``fields``; return None if it is damaged."""
+        try:
+            label = json.loads(text)
+            record = cls(
+                dates=label["dates"],
+                files={file: tuple(names) for file, names in label.get("files", {}).items()},
+                former=ReplacedVersion(**label["former"]) if "former" in label else None,
+                replaced=label.get("replaced", {}),
+                unread=tuple(map(str, label.get("unread", ()))),
+                added=tuple(map(str, label.get("added", ()))),
+                removed=tuple(map(str, label.get("removed", ()))),
+                uncompared=tuple(map(str, label.get("uncompared", ()))),
+            )
+            for date in (*record.dates.values(), *record.replaced.values()):
+                parse_nanoseconds(date)
+            is_consistent = record.dates.keys() >= set(record.replaced).union(
+                *record.files.values()
+            )
+        except PARSE_ERRORS:
+            return None
+        return record if is_consistent else None
