@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from bridge.apply.contents import FileContents
-from bridge.apply.new_flaws import new_flaws
+from bridge.apply.new_flaws import new_flaws, vanished_fields
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
@@ -114,7 +114,8 @@ def assess_damage(
         predecessors: As ``reference_versions_for_damage_check`` gives them; the last is in use.
     """
     flaws = list(flaws_of(version.fields, version.content, version.files))
-    held = new_flaws(flaws, version.fields, predecessors, read, has_same_bytes)
+    held = vanished_fields(version.fields, version.content, predecessors, read)
+    held += new_flaws(flaws, version.fields, predecessors, read, has_same_bytes)
     if not has_pem(version.files):
         return Damage(flaws=flaws, held=held)
 

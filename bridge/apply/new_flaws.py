@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from bridge.apply.version_reader import ReadVersion, read_kv_fields
+from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
+from bridge.model.configuration.desired import Content
 from bridge.model.content.flaws import DamageSign, Flaw
+from bridge.model.content.payload import fields_used
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -41,6 +43,30 @@ def new_flaws(
             former = read_kv_fields(version, read)
             remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
+
+
+def vanished_fields(
+    fields: Mapping[str, object],
+    content: Content,
+    predecessors: Sequence[SecretVersion],
+    read: ReadVersion,
+) -> list[Flaw]:
+    """Return a flaw for each field that all ``predecessors`` gave their services, and that is gone.
+
+    A field that the configuration no longer asks for does not count. Raises ``VaultError``.
+    """
+    used = fields_used(content)
+    missing: list[set[str]] = []
+    for version in predecessors:
+        has_same_rules = version.shape in ("", content.shape)
+        names = set(version.fields.dates if version.fields else ())
+        if not version.fields and has_same_rules and (used is None or used - fields.keys()):
+            names = field_names_in_vault(version, content, read)
+        if used is not None and not (version.fields and has_same_rules):
+            names &= used
+        missing.append(names - fields.keys())
+    gone = sorted(set.intersection(*missing)) if missing else []
+    return [Flaw(sign=DamageSign.VANISHED, file="", field=name) for name in gone]
 
 
 def _is_new_flaw(

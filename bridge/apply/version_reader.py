@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import cache
 
 from bridge.errors import VaultRefused
+from bridge.model.configuration.desired import Content
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
@@ -31,3 +32,9 @@ def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, ob
         return read(version.identity)
     except VaultRefused:
         return None  # it is deleted, or its path has left the policy
+
+
+def field_names_in_vault(version: SecretVersion, content: Content, read: ReadVersion) -> set[str]:
+    """Return an earlier version's fields without those of a lease; empty if it cannot be read."""
+    names, lease = set(read_kv_fields(version, read) or ()), content.lease
+    return names - {lease.id_field, lease.accessor_field} if lease else names

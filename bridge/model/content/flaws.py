@@ -28,6 +28,7 @@ class DamageSign(Enum):
     REPLACED = "has U+FFFD in place of bytes that were not UTF-8"
     BLANK = "is only white space, as from an unset variable"
     EMPTY = "has become empty, as from an unset variable"
+    VANISHED = "is gone, as after a `put` of only some fields"
     UNREADABLE = "has a PEM block that is cut off or cannot be read"
     JOINED = "has a PEM block that begins on the last line of another (put a newline between them)"
     SHARED_LINE = "has spaces or other text before a PEM block, or text after it, on the same line"

@@ -230,7 +230,4 @@ def _dotenv_value(name: str, value: str) -> str:
 
 
 def _dotenv_error(name: str, problem: str) -> ContentRefused:
-    return ContentRefused(
-        Reason.FORMAT_CANNOT_HOLD,
-        f"the field {name!r} {problem}; use `format: json`, or another value",
-    )
+    return ContentRefused(Reason.FORMAT_CANNOT_HOLD, f"the field {name!r} {problem}")
