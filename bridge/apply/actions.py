@@ -401,12 +401,10 @@ class Applier:
         record = FieldComparer(action, version.fields, comparer, read).record()
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:
             labels[FIELDS] = text
-        dates = content_dates_of(self._vault, comparer, action, data, read=read)
+        dates = content_dates_of(comparer, action, data, record)
         if dates:
             labels[CONTENT] = dates.write()
-        since = version_that_introduced_content(
-            self._vault, action, data, labels.get(SAME_BYTES), read=read
-        )
+        since = version_that_introduced_content(read, action, data, labels.get(SAME_BYTES))
         if since and SAME_BUT_FOR_NEWLINE in labels and has_only_earlier_values(dates, action):
             since = replace(since, rotated=False)  # only a trailing newline is new
         if since:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 
 from bridge.apply.contents import ContentComparer
-from bridge.apply.version_reader import ReadVersion, read_kv_fields
+from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
 from bridge.errors import VaultError, VaultRefused
 from bridge.model.content.fields import fields_as_strings
 from bridge.model.content.payload import fields_used
@@ -84,22 +84,31 @@ class FieldComparer:
     ) -> tuple[dict[str, str], set[str]]:
         """Return when Vault first had each value, and the fields that stay uncompared."""
         dates: dict[str, str] = {}
-        uncompared = set()
+        recorded, uncompared = set[str](), set[str]()
         for version in versions:
-            is_equal = self._compare(version, names - dates.keys())
+            is_equal = self._compare(version, names - recorded)
             for name in filter(is_equal.get, is_equal):
-                dates[name] = self._date_in(version, name)
-                if version.fields and name in version.fields.uncompared:
-                    uncompared.add(name)
+                date = self._date_in(version, name)
+                if version.fields and name in version.fields.dates:
+                    dates[name] = date  # equal values must have the very same date
+                    recorded.add(name)
+                    uncompared.update({name}.intersection(version.fields.uncompared))
+                else:
+                    dates[name] = min(dates.get(name, date), date, key=parse_nanoseconds)
 
         # A value may also come from a version that was pruned, or never mirrored.
         in_vault = sorted({*self._action.earlier_content.in_vault, *self._action.unmirrored})
+        undated = names - recorded
         with suppress(VaultError):  # an age must never hold up a rotation
-            for identity in (each for each in in_vault if names > dates.keys()):
+            for identity in in_vault:
+                if not undated:
+                    break
                 with suppress(VaultRefused):  # deleted since it was listed
                     values = _comparable_values(self._read(identity) or {})
-                    equal = [name for name in names if values.get(name) == self._values[name]]
-                    dates = dict.fromkeys(equal, identity.created) | dates
+                    for name in [f for f in undated if values.get(f) == self._values[f]]:
+                        known = dates.get(name, identity.created)
+                        dates[name] = min(known, identity.created, key=parse_nanoseconds)
+                        undated.remove(name)
         return dict.fromkeys(names, self._action.identity.created) | dates, uncompared
 
     def _compare(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
@@ -122,6 +131,8 @@ class FieldComparer:
     def _date_in(self, version: SecretVersion, name: str) -> str:
         if version.fields and name in version.fields.dates:
             return version.fields.dates[name]
+        if version.fields or version.shape not in ("", self._action.content.shape):
+            return version.identity.created  # its files may be older, but lack this field
         # Without a record, each of its values is at least as old as its youngest file.
         dates = self._action.earlier_content.dates[version.id]
         return max(dates.files.values(), key=parse_nanoseconds)
@@ -130,9 +141,7 @@ class FieldComparer:
         """Return the fields that the path had in ``version``; the present ones if unknown."""
         if version.fields:
             return {*version.fields.dates, *version.fields.unread}
-        names = set(read_kv_fields(version, self._read) or self._values)
-        lease = self._action.content.lease
-        return names - {lease.id_field, lease.accessor_field} if lease else names
+        return field_names_in_vault(version, self._action.content, self._read) or set(self._values)
 
 
 def _comparable_values(fields: Mapping[str, object]) -> dict[str, str]:

@@ -9,23 +9,20 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.apply.contents import FileContents
-from bridge.apply.version_reader import ReadVersion, version_reader
+from bridge.apply.version_reader import ReadVersion
 from bridge.errors import ContentRefused, VaultError
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
-from bridge.servers.vault import Vault
 
 
 def version_that_introduced_content(
-    vault: Vault,
+    read: ReadVersion,
     action: CreateSecret,
     data: FileContents,
     identical_id: str | None,
-    *,
-    read: ReadVersion | None = None,
 ) -> ContentOrigin | None:
     """Return the Vault version since which a new version's content has been unchanged.
 
@@ -35,11 +32,9 @@ def version_that_introduced_content(
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.
-        read: Reads an earlier version from Vault. Pass one to share its cache with other callers.
     """
     if action.preceding is None:
         return None
-    read = read or version_reader(vault)
     preceding, first = action.preceding, action.identity
     # A rotation and a patch between two polls leave the rotation's own version unmirrored.
     for version in action.unmirrored:

@@ -45,7 +45,8 @@ class RecordedRotation:
         converged: Whether any service has converged on it.
         reached_service: Whether any service has had it, by a rollout or by a deploy.
         content_created: When its content was first written, if a record dates that.
-        oldest_file: The file that has this date; None for a secret without ``files``.
+        oldest_part: The file or field that has this date, as in "file key"; None for the whole.
+        changes: The names of the fields that it has "replaced", "added" and "removed".
         unchanged: Whether services already had content this recent, so that it is no rotation.
         is_first_version: Whether the records show no version that it replaces, so that it is no
             rotation.
@@ -71,7 +72,8 @@ class RecordedRotation:
     converged: bool = False
     reached_service: bool = False
     content_created: float | None = None
-    oldest_file: str | None = None
+    oldest_part: str | None = None
+    changes: dict[str, list[str]] = field(default_factory=dict)
     unchanged: bool = False
     is_first_version: bool = False
     issued: bool = False
@@ -105,6 +107,9 @@ class RecordedRotation:
         self._add_creation_details(record, at)
         self._add_docker_name(record)
         self._add_content_date(record)
+        for change in ("replaced", "added", "removed"):
+            if isinstance(names := record.get(f"{change}_fields"), list):
+                self.changes[change] = list(map(str, names))
         if is_failed_revocation(record):
             return  # it is no failure of this version's rollout; see ``VersionValidity``
         if record.get("outcome") in {"failed", "refused", "unknown"}:
@@ -140,7 +145,8 @@ class RecordedRotation:
         if created is None:
             return
         self.content_created = created
-        self.oldest_file = str(record.get("oldest_file", "")) or None
+        parts = (f"{p} {name}" for p in ("field", "file") if (name := record.get(f"oldest_{p}")))
+        self.oldest_part = next(parts, None)
         self.unchanged = record.get("unchanged") is True
 
     @property

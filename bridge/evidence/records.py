@@ -121,6 +121,7 @@ def records_of_outcome(
             docker_secret=subject.docker_secret,
             created=_vault_creation_time(action) if done else "",
             **_content_date_fields(outcome, world.swarm),
+            **_changed_fields(outcome, world.swarm),
             asked_by=_who_requested_action(action, subject, versions, world),
             approved_by=_who_approved_version(subject, versions, world)
             if event == Event.ROLLING
@@ -337,8 +338,22 @@ def _content_date_fields(outcome: Outcome, view: SwarmView) -> dict[str, object]
     return {
         "content_created": dates.created,
         "oldest_file": dates.oldest,
+        "oldest_field": dates.field,
         "unchanged": dates.unchanged or None,
     }
+
+
+def _changed_fields(outcome: Outcome, view: SwarmView) -> dict[str, object]:
+    """Return the names of the fields that a version changes, for the record that it is good."""
+    action = outcome.action
+    if not isinstance(action, Annotate) or action.log_event != Event.GOOD:
+        return {}
+    version = view.version_by_id.get(action.secret_id)
+    record = version.fields if version else None
+    if record is None or record.former is None:
+        return {}
+    changes = {"replaced": record.replaced, "added": record.added, "removed": record.removed}
+    return {f"{change}_fields": list(names) for change, names in changes.items() if names}
 
 
 def operator_requester(request: OperatorRequest) -> Mapping[str, object]:

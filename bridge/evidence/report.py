@@ -457,8 +457,8 @@ def _age_at_period_end_text(history: SecretHistory, limit: float | None, end: fl
 
 
 def _content_date_text(rotation: RecordedRotation) -> str:
-    file = f" (file {markdown(rotation.oldest_file)})" if rotation.oldest_file else ""
-    return f"{_timestamp_or_dash(rotation.content_created_at)}{file}"
+    part = f" ({markdown(rotation.oldest_part)})" if rotation.oldest_part else ""
+    return f"{_timestamp_or_dash(rotation.content_created_at)}{part}"
 
 
 def _titled_list_lines(title: str, items: Iterable[str]) -> list[str]:
@@ -576,7 +576,10 @@ def _rotation_outcome_text(rotation: RecordedRotation) -> str:
         # Only a rotation can be good; any other result of its rollout still matters.
         rollout = "" if rotation.is_complete else f", {result}"
         result = f"unchanged since {_content_date_text(rotation)}{rollout}"
-    return f"{result}{after}{_operator_rollback_suffix(rotation)}"
+    changes = "".join(
+        f"; {change} {_name_list_text(set(names))}" for change, names in rotation.changes.items()
+    )
+    return f"{result}{after}{_operator_rollback_suffix(rotation)}{changes}"
 
 
 def _rollout_result_text(rotation: RecordedRotation) -> str:

@@ -21,6 +21,7 @@ from bridge.model.cycle.actions import Annotate, CreateSecret, EarlierContent
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.field_record import FieldRecord
 from bridge.model.stored.same_content import has_same_value
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
@@ -46,24 +47,30 @@ def content_dates_by_version(
     times = _content_dates_by_docker_id(versions, world)
     dates: dict[str, ContentDates] = {}
     newest_good: str | None = None
+    served: list[SecretVersion] = []
     repeats = _version_ids_with_hand_made_value(versions)
     for version in sorted(
         versions, key=lambda v: (parse_nanoseconds(v.identity.created), v.remade)
     ):
         files = {file: times[stored.id] for file, stored in version.files.items()}
         version_dates = ContentDates.of(files, ageless or ())
+        version_dates = version_dates.with_oldest_field(version.fields, ageless or ())
         if ageless is None and version.content_dates.oldest in files:
-            version_dates = ContentDates(files, version.content_dates.oldest)
+            version_dates = replace(version.content_dates, files=files)
         if _is_undated_repeat_of_pruned_version(version, times) and version_dates.is_older_than(
             version.identity.created
         ):
             # The pruned version with the same bytes counts as good, as in the status in Vault.
             newest_good = newest_good or version_dates.created
-        unchanged = version.id in repeats or _only_repeats_old_content(
-            version, version_dates, newest_good
-        )
+        if version.id in repeats:
+            unchanged = True
+        elif version.fields and version.fields.former and ageless is not None:
+            unchanged = _replaces_no_field_that_ages(version, version.fields, ageless, served)
+        else:
+            unchanged = _only_repeats_old_content(version, version_dates, newest_good)
         dates[version.id] = replace(version_dates, unchanged=unchanged)
         if version.counts_as_working:
+            served.append(version)
             newest_good = max(
                 newest_good or version_dates.created, version_dates.created, key=parse_nanoseconds
             )
@@ -85,10 +92,27 @@ def _may_repeat_earlier_content(version: SecretVersion) -> bool:
     return bool(version.dated or version.same or version.unchanged or version.adopted)
 
 
+def _replaces_no_field_that_ages(
+    version: SecretVersion,
+    record: FieldRecord,
+    ageless: Collection[str],
+    served: Sequence[SecretVersion],
+) -> bool:
+    """Return whether a version is no rotation; ``served`` has the earlier ones that have worked."""
+    earlier = [other for other in served if other.identity != version.identity]
+    records = [other.fields for other in earlier if other.fields]
+    was_unchanged = version.content_dates.unchanged
+    if was_unchanged:
+        records.append(record)  # the version that had these values before may be pruned by now
+    elif not earlier:
+        return False  # no service is known to have had any content before
+    return not record.is_rotation(version.identity.created, ageless, records)
+
+
 def _only_repeats_old_content(
     version: SecretVersion, dates: ContentDates, newest_good: str | None
 ) -> bool:
-    """Return whether a version is no rotation, because it only repeats old content.
+    """Return whether a version without a record of its fields is no rotation.
 
     That is so if its content was first written before the version itself, and no later than the
     content of an earlier good version.
@@ -212,7 +236,7 @@ def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> 
 def _needs_content_date_label(dates: ContentDates, version: SecretVersion) -> bool:
     if version.dated:
         return dates != version.dated
-    if dates.unchanged:
+    if dates.unchanged or dates.field:
         return True
     return any(time != version.identity.created for time in dates.files.values())
 
@@ -229,15 +253,10 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
     ageless = target.secret.never_rotated_files
     dates = content_dates_by_version(target.all_versions, context.world, ageless)
     copies = [version for version in target.mirrors if version.identity == create.identity]
-    served = (
-        v for v in target.all_versions if v.counts_as_working and v.identity != create.identity
-    )
-    good = [dates[version.id].created for version in served]
     earlier = EarlierContent(
         dates=dates,
         in_vault=_earlier_versions_to_read_from_vault(target, create.identity, context),
         recreated=_content_dates_kept_when_mirrored_again(copies, target, dates),
-        newest_good=max(good, key=parse_nanoseconds, default=None),
         ageless=ageless,
         versions=tuple(target.all_versions),
     )

@@ -66,9 +66,7 @@ def _describe_overdue_content(version: SecretVersion, content: ContentDates) -> 
     name = str(version.name)
     if not content.is_older_than(version.identity.created):
         return name
-    if content.oldest:
-        return f"the file {content.oldest} of {name}"
-    return f"the content of {name}"
+    return f"the {content.oldest_part or 'content'} of {name}"
 
 
 def _advice_for_overdue_secret(
@@ -89,6 +87,9 @@ def _advice_for_overdue_secret(
         awaited = current.name if is_current else f"v{target.vault_version}"
         return (Step(f"wait until every task has {awaited}", Wait()),)
     steps = USUAL_STEPS[Reason.OVERDUE]
+    if content.field:
+        when = "nobody rotates it"
+        return (*steps, Step(f"take the field {content.field} out of this secret", when=when))
     if repeated and content.oldest and not target.secret.leased:
         when = "nobody rotates it"
         exempt = Step(f"exempt the file {content.oldest}", Setting("rotates", "false"), when=when)

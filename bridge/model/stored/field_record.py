@@ -10,7 +10,7 @@ The label has names and Vault's times, and nothing that is derived from a value.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
 from bridge.errors import PARSE_ERRORS
@@ -58,6 +58,22 @@ class FieldRecord:
             if file not in ageless_files:
                 counted.update(names if len(names) == 1 else filter(may_be_a_credential, names))
         return counted or set(self.dates)
+
+    def is_rotation(
+        self, created: str, ageless_files: Collection[str], served: Sequence[FieldRecord]
+    ) -> bool:
+        """Return whether a field that ages gets a younger value than services have had in it.
+
+        Args:
+            created: When Vault created this version.
+            served: The records of the earlier versions that have worked.
+        """
+        for name in self.fields_that_age(ageless_files).intersection(self.replaced):
+            earlier = [self.replaced[name], *(r.dates[name] for r in served if name in r.dates)]
+            is_younger = parse_nanoseconds(self.dates[name]) > max(map(parse_nanoseconds, earlier))
+            if self.dates[name] == created or is_younger:
+                return True
+        return False
 
     def write(self) -> str:
         """Serialise the record for a version's label ``fields``."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from bridge.model.configuration.desired import Format, may_be_a_credential
+from bridge.model.configuration.desired import Format
 from bridge.model.stored.secret_version import SecretVersion
 
 
@@ -27,8 +27,8 @@ class FreedFields:
 
     @property
     def is_whole(self) -> bool:
-        """Whether every credential of the version is freed; a user or host name may stay."""
-        return self.is_compared and not (self.pending or any(map(may_be_a_credential, self.kept)))
+        """Whether all values of the version are known to be freed."""
+        return self.is_compared and not (self.pending or self.kept)
 
 
 def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields | None:
