@@ -24,13 +24,14 @@ from bridge.decide.status.services import service_condition
 from bridge.decide.status.status_row import StatusRow
 from bridge.decide.versions.overdue import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
-from bridge.decide.versions.use import version_ids_with_needed_value
+from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Condition, HandMadeUse, ServiceCondition
 from bridge.model.cycle.findings import outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
 from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import working_identities
 from bridge.model.versions.names import rotation_name
@@ -64,7 +65,8 @@ def build_condition(
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
     source = _source_of(row, versions, context)
     running = oldest_running_version(versions, context.world)
-    unused = _unused_versions(target, findings, context) if target else []
+    freed = _freed_values(target, findings, context) if target else []
+    unused = [version for version, values in freed if values.is_whole]
     unused_numbers = _unused_version_numbers(unused, versions)
     advice = NO_ADVICE if _needs_no_advice(row, reason, services) else advice_facts(row, swarm)
     return Condition(
@@ -84,6 +86,11 @@ def build_condition(
         running_name=_running_version_name(running, versions, context),
         version_names=_version_names(versions),
         unused_names=_unused_version_names(unused, unused_numbers),
+        unused_fields=tuple(
+            (version.name, values.fields)
+            for version, values in freed
+            if values.is_compared and not values.is_whole
+        ),
         has_files=bool(versions and versions[0].file),
         hand_made=_hand_made_uses(name, source, context) if source and context.hand_made else (),
         rotation=_name_of_latest_rotation(target, context.instance) if target else "",
@@ -168,10 +175,10 @@ def _content_date_of_running_version(
     return oldest_running_content_date(versions, context.world, target.secret.never_rotated_files)
 
 
-def _unused_versions(
+def _freed_values(
     target: SecretTarget, findings: SecretFindings, context: Context
-) -> list[SecretVersion]:
-    """Return the versions whose value may be revoked, the oldest first.
+) -> list[tuple[SecretVersion, FreedFields]]:
+    """Return the versions with values that may be revoked, the oldest first.
 
     A version needs the label ``unused``, and this cycle's read of the swarm must confirm that
     nothing needs its value. The label alone is not enough, because removing an outdated label takes
@@ -187,15 +194,15 @@ def _unused_versions(
         return []
     newest, *older = target.all_versions
     hand_made = context.has_hand_made_secret(target.secret.source)
-    needed_ids = version_ids_with_needed_value(
-        newest, older, context.swarm, context.now, has_hand_made=hand_made
-    )
+    freed = freed_fields(newest, older, context.swarm, context.now, has_hand_made=hand_made)
     if findings.services:
         worked = working_identities(target.all_versions)
     else:
         worked = context.swarm.working_identities  # it follows the other secrets of its path
     return [
-        v for v in reversed(older) if v.unused and v.id not in needed_ids and v.identity in worked
+        (v, freed[v.id])
+        for v in reversed(older)
+        if v.unused and v.id in freed and v.identity in worked
     ]
 
 

@@ -46,7 +46,6 @@ class EarlierContent:
         in_vault: Versions to read from Vault and compare, oldest first.
         recreated: If the command ``resync`` recreates a version: its content dates, which are kept
             even if the bytes differ.
-        newest_good: The date of the newest content that was good, RFC 3339.
         ageless: The files whose age is ignored.
         versions: The existing versions, newest first.
     """
@@ -54,7 +53,6 @@ class EarlierContent:
     dates: Mapping[str, ContentDates] = field(default_factory=dict)
     in_vault: tuple[Identity, ...] = ()
     recreated: ContentDates | None = None
-    newest_good: str | None = None
     ageless: frozenset[str] = frozenset()
     versions: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
 

@@ -274,7 +274,8 @@ class Condition:
         overdue_at: When the content in use exceeds ``max_age``, seconds since the epoch; None
             without a ``max_age``.
         overdue: Whether ``overdue_at`` has passed.
-        unused: Mirrored versions that no service and no task refers to any more, oldest first.
+        unused: Mirrored versions of which no service or task has any value, oldest first.
+        unused_fields: The versions of which only some fields are unused, with those fields.
         leases: Generations whose credential is still valid, oldest first.
         rotation: Name of the rotation to the newest known version, see ``rotation_name``; empty if
             no version is known.
@@ -332,6 +333,7 @@ class Condition:
     running_name: VersionName | None = None
     version_names: tuple[VersionName, ...] = ()
     unused_names: tuple[VersionName, ...] = ()
+    unused_fields: tuple[tuple[VersionName, tuple[str, ...]], ...] = ()
     has_files: bool = False
     hand_made: tuple[HandMadeUse, ...] = ()
 

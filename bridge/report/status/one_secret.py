@@ -198,13 +198,14 @@ def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[st
 
 
 def _standing(version: SecretVersion, condition: Condition) -> str:
-    """Return ``version_state``, but call no version unused that has worked nowhere.
+    """Return ``version_state``, but call a version unused only if all its values may be revoked.
 
-    Such a version may hold the password in use, so it is not to be revoked.
+    A version that has worked nowhere may hold the password in use.
     """
     word = version_state(version)
-    has_worked = version.counts_as_working_anywhere or version.identity.version in condition.unused
-    return "never confirmed" if word == "unused" and not has_worked else word
+    if word != "unused" or version.identity.version in condition.unused:
+        return word
+    return "replaced" if version.counts_as_working_anywhere else "never confirmed"
 
 
 def _version_state_in_plain_words(version: SecretVersion, condition: Condition) -> str:

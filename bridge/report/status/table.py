@@ -50,6 +50,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "unused": list(condition.unused),
                 "running_name": _docker_name(condition.running_name),
                 "unused_names": [name.short for name in condition.unused_names],
+                "unused_fields": {name.short: list(fs) for name, fs in condition.unused_fields},
                 "created": _timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
@@ -193,9 +194,14 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
     unused = [_unused_versions_text(c) for c in conditions if c.unused or c.unused_names]
+    unused += [
+        f"{' and '.join(fields)} of {_full_version_name(c, name)}"
+        for c in conditions
+        for name, fields in c.unused_fields
+    ]
     if unused:
         names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
-        yield f"Unused: {names}. You can revoke these values, except fields that did not change."
+        yield f"Unused: {names}. You can revoke these values."
 
 
 def do_not_revoke_warnings(conditions: Iterable[Condition]) -> Iterator[str]:

@@ -308,7 +308,9 @@ def test_a_destroyed_password_goes_although_a_service_keeps_the_user_name(files)
     shop = two_services(*files)
     tasks = [task["ID"] for task in shop.swarm.tasks([shop.web])]
     shop.write(password="p2")
-    assert (shop.plan.conditions[0].unused, shop.former_value) == ((1,), "unused")
+    (condition,) = shop.plan.conditions
+    assert (condition.unused, shop.former_value) == ((), "unused")
+    assert [(name.number, fs) for name, fs in condition.unused_fields] == [(1, ("password",))]
     shop.vault.destroy("db", 1)
     shop.seconds_pass(10)
     assert "db_password_v1" in names(shop)  # I1: the previous spec of api has it
