@@ -53,8 +53,8 @@ class DamageCheck:
             fields=fields, content=secret.content, files=files, other_contents=other_contents or {}
         )
         flaws = version.all_flaws(self._now)
-        if not (flaws or has_pem(files)):
-            return None
+        if secret.content.field is not None and not (flaws or has_pem(files)):
+            return None  # any other content may have lost a field
         damage: Sequence[Flaw] = ()
         with suppress(SwarmError, VaultError):  # other checks report these
             view = self._read_swarm()

@@ -41,6 +41,12 @@ _LOGS = Shell(("docker", "service", "logs", SERVICE), only_shows=True)
 _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=True)
 _SEE_TASKS = Step("read the tasks' errors", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
+_UNDO_PUT = Step(
+    "undo the write with `vault kv rollback`, and repeat it with `vault kv patch`",
+    when="a `put` has dropped fields",
+    kinds=("kv",),
+    by=Owner.WRITER,
+)
 _NEW_VERSION = Step("write a new version", Write())
 _WRITE_NEW_PIPELINE_LEASE = Step("write another version", Write(), needs=SourceTrait.PIPELINE)
 _TEMPLATE = Step("correct the template", needs=SourceTrait.ISSUED)
@@ -144,6 +150,7 @@ _STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
     ),
     Reason.FIELD_MISSING: (
         Step("write a version with the field", Write(corrects=True)),
+        _UNDO_PUT,
         Step("correct the field's name in the configuration", needs=SourceTrait.WRITTEN),
         _TEMPLATE,
     ),
@@ -156,7 +163,12 @@ _STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
     Reason.FORMAT_CANNOT_HOLD: (
         Step("write another value", Write(corrects=True)),
         Step("correct the keystore's `password_file`", needs=SourceTrait.CERTIFICATE),
-        replace(_JSON, when="it is `dotenv`"),
+        Step(
+            "replace `format: dotenv` by a template that quotes for the shell",
+            when="a shell reads the file",
+            page="how-to/recipes.md#an-image-that-reads-only-environment-variables",
+        ),
+        replace(_JSON, when="the program can read JSON instead of `dotenv`"),
     ),
     Reason.TEMPLATE_FAILED: (
         _CORRECT,
@@ -165,6 +177,7 @@ _STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
     Reason.CONTENT_EMPTY: (Step("write a value", Write(corrects=True)), _TEMPLATE),
     Reason.CONTENT_DAMAGED: (
         _CORRECT,
+        _UNDO_PUT,
         Step("approve it", Command("approve"), when="the value is meant to be so"),
     ),
     Reason.CONTENT_TOO_LARGE: (
