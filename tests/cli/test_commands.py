@@ -120,6 +120,7 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
         "versions": [1],
         "running_name": None,
         "unused_names": [],
+        "unused_fields": {},
         "stale_deploy": None,
         "unused": [],
         "failing": [],

@@ -59,7 +59,8 @@ def test_a_skipped_service_is_current_and_its_value_is_kept(lab, form):
     assert (status["state"], status["running_version"]) == ("Synced", 4)
     assert {service["version"] for service in status["services"]} == {4}
     # As a file, the version's other value is replaced and may be revoked; b's own never changed.
-    assert (1 in status["unused"]) == (form == "files")
+    assert status["unused"] == []
+    assert status["unused_fields"].get("v1") == (["a"] if form == "files" else None)
     output = lab.cli("status", lab.name(name))
     assert f"{lab.name('b')} (kept)" in output
     assert f"v4 on {lab.name('b')}: skipped" in output

@@ -190,7 +190,8 @@ class Claims(Machine):
 
     def _listed_as_unused(self, condition: Condition) -> set[Write]:
         own = (write for write in self.ledger.mirrored() if write.path == condition.name)
-        return {write for write in own if write.number in condition.unused}
+        listed = {*condition.unused, *(name.number for name, _ in condition.unused_fields)}
+        return {write for write in own if write.number in listed}
 
     def _objections(self, write: Write) -> Iterator[str]:
         """Yield the reasons against revoking the values that later versions have replaced."""
@@ -242,7 +243,10 @@ class Claims(Machine):
             )
             if has_worked and file.value not in current.values:
                 # A recreated path has a number twice; then the list leaves it out.
-                is_listed = file.write.number in (*condition.unused, current.number)
+                is_listed = file.write.number in (*condition.unused, current.number) or any(
+                    name.number == file.write.number and file.value.field in fields
+                    for name, fields in condition.unused_fields
+                )
                 assert is_listed, f"`wait` is done, and {file.name} is not listed as unused"
 
     def has_tasks_for_each_file(self, write: Write) -> bool:

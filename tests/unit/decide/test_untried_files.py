@@ -63,7 +63,8 @@ def test_the_alias_takes_the_version_and_only_a_task_makes_it_good(is_job, skips
     stack.count = 1
     stack.deploy()
     stack.seconds_pass(60)
-    assert (stack.condition.state, stack.condition.unused) == (State.SYNCED, (1,))
+    assert stack.condition.state == State.SYNCED
+    assert [fields for _, fields in stack.condition.unused_fields] == [("password",)]
 
 
 @pytest.mark.parametrize("verify", [(), (Probe(services="*"),)], ids=["plain", "verified"])

@@ -159,19 +159,22 @@ def test_the_oldest_file_counts_until_the_configuration_exempts_it():
     shop = AgingShop("password", "token")
     shop.write(token="t1")
     shop.write(password="p2")
-    shop.assert_age(as_old_as=1, unchanged=True)
+    shop.assert_age(as_old_as=1, unchanged=False)
     assert shop.condition.message.startswith("the file token of v2 ")
     shop.change(rotates=(("token", False),))
     shop.cycles_come_to_rest()
     shop.assert_age(as_old_as=2, unchanged=False)
 
 
-def test_any_field_is_content_of_json():
+def test_each_field_of_json_has_its_own_age():
     shop = AgingShop()
     shop.change(content=Content(format=Format.JSON))
     shop.write()
     shop.write(owner="me")
+    shop.assert_age(as_old_as=1, unchanged=True)
+    shop.write(password="p2")
     shop.assert_age(as_old_as=2, unchanged=False)
+    assert shop.condition.message.startswith("the field owner of v3 ")
 
 
 WITH_NEWLINE = Content(format=Format.RAW, field="password", trailing_newline=TrailingNewline.ADD)

@@ -40,4 +40,5 @@ def test_a_new_password_beside_such_a_user_name_is_a_rotation():
     shop.write()
     shop.write(user="u1\n", password="p2")
     assert newest(shop).since.rotated
-    assert (shop.former_value, shop.plan.conditions[0].unused) == ("unused", (1,))
+    assert shop.former_value == "unused"
+    assert [fields for _, fields in shop.plan.conditions[0].unused_fields] == [("password",)]

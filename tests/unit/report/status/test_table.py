@@ -149,7 +149,7 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
     assert lines(scene, 0)[-1] == (
         "Unused: a_v2, a_v3, b_v2, b_v3, c_v2, c_v3, d_v2, d_v3, e_v2, e_v3"
         " and 2 more (`status --json` lists all as `unused`)."
-        " You can revoke these values, except fields that did not change."
+        " You can revoke these values."
     )
 
 
