@@ -1,0 +1,205 @@
+"""The same writes to a path with several fields get the same answers, however it is mapped."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import (
+    Content,
+    Desired,
+    DesiredSecret,
+    FileFields,
+    Format,
+    Mapping,
+    Retain,
+    Rollout,
+)
+from bridge.model.reasons import Reason, State
+from bridge.model.versions.labels import FIELDS
+from bridge.servers.label_writes import write_labels
+from bridge.sources.kv.source import KvPath
+from tests.model.harness.operated import Operated
+
+FIRST = {"DB_PASSWORD": "db-1", "JWT_SECRET": "jwt-1", "STRIPE_KEY": "stripe-1"}
+RAW = {name: Content(format=Format.RAW, field=name) for name in FIRST}
+TEMPLATE = "{{ DB_PASSWORD }} {{ JWT_SECRET | default('') }} {{ STRIPE_KEY }}"
+FORMS = {
+    "field": {name.lower(): content for name, content in RAW.items()},
+    "files": {"app": Content(format=Format.FILES, files=tuple(RAW.items()))},
+    "json": {"app": Content(format=Format.JSON)},
+    "dotenv": {"app": Content(format=Format.DOTENV)},
+    "template": {"app": Content(format=Format.TEMPLATE, template=TEMPLATE)},
+}
+each_form = pytest.mark.parametrize("form", FORMS)
+
+
+def secret(name, content, service="api"):
+    services = (Mapping(service, (FileFields(),)),)
+    return DesiredSecret(
+        name=name, source=KvPath("", "kv", "app"), content=content, services=services
+    )
+
+
+class App(Operated):
+    """The service ``api``, at rest on the first version of the path ``app``."""
+
+    def __init__(self, form, *more, skips=True):
+        super().__init__(app=FIRST)
+        for each in more:
+            self.swarm.deploy(each.services[0].service, 1, "pause")
+        self.desired = Desired(
+            instance="default",
+            secrets=(*(secret(*item) for item in FORMS[form].items()), *more),
+            rollout=Rollout(bake=1.0, skips_unchanged=skips),
+            retain=Retain(3, 0.0),
+        )
+        self.settle()
+
+    def settle(self):
+        self.cycles_come_to_rest()
+
+    def put(self, **fields):
+        self.vault.put("app", fields)
+        self.settle()
+
+    def newest(self):
+        return [self.look().versions_of("default", name)[0] for name in self.entries()]
+
+    def changed(self, change):
+        return {name for version in self.newest() for name in getattr(version.fields, change)}
+
+    @property
+    def is_rotation(self):
+        return not all(version.content_dates.unchanged for version in self.newest())
+
+    @property
+    def revocable(self):
+        """Each field that the status calls unused, with the number of its version."""
+        listed = set()
+        for condition in self.plan.conditions:
+            listed |= {(f, name.number) for name, fields in condition.unused_fields for f in fields}
+            for version in self.look().versions_of("default", condition.name):
+                if version.identity.version in condition.unused:
+                    fields = version.fields.dates if version.fields else ["all"]
+                    listed |= {(name, version.identity.version) for name in fields}
+        return listed
+
+    def forget_records(self):
+        """Leave the labels as a release without the record wrote them."""
+        for version in self.look().versions:
+            write_labels(self.swarm, version.id, {}, frozenset({FIELDS}))
+
+
+@each_form
+@pytest.mark.parametrize(
+    ("write", "replaced", "added"),
+    [
+        pytest.param({"MAIL_TOKEN": "mail-1"}, set(), {"MAIL_TOKEN"}, id="add"),
+        pytest.param({"STRIPE_KEY": "stripe-2"}, {"STRIPE_KEY"}, set(), id="rotate"),
+        pytest.param({"STRIPE_KYE": "stripe-2"}, set(), {"STRIPE_KYE"}, id="misspell"),
+    ],
+)
+def test_only_a_replaced_value_is_freed_and_counts_as_a_rotation(form, write, replaced, added):
+    app = App(form)
+    app.rotate("app", **write)
+    assert (app.changed("replaced"), app.changed("added")) == (replaced, added)
+    assert app.revocable == {(name, 1) for name in replaced}
+    assert app.is_rotation == bool(replaced)
+    # The other fields go on aging.
+    assert (
+        min(v.content_dates.created for v in app.newest())
+        == app.vault.documents["app"]["versions"]["1"]["created_time"]
+    )
+
+
+@each_form
+def test_a_dropped_field_is_held_and_the_advice_ends_the_hold(form):
+    app = App(form)
+    before = app.values
+    app.put(DB_PASSWORD="db-1", STRIPE_KEY="stripe-1")
+    (held,) = (condition for condition in app.plan.conditions if condition.state == State.HELD)
+    assert "JWT_SECRET" in held.message
+    assert "`vault kv rollback`" in app.advice(held.name)
+    assert (app.values, app.revocable) == (before, set())
+
+    app.put(**FIRST)
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    assert {condition.state for condition in app.plan.conditions} == {State.SYNCED}
+    assert {name for name, _ in app.revocable} == {"STRIPE_KEY"}
+
+
+@each_form
+@pytest.mark.parametrize("skips", [False, True])
+def test_destroying_a_leaked_field_frees_no_other(form, skips):
+    app = App(form, skips=skips)
+    app.rotate("app", note="the leaked value is copied into this version")
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    for number in (1, 2):
+        app.vault.destroy("app", number)
+    app.settle()
+    assert {name for name, _ in app.revocable} <= {"STRIPE_KEY"}
+    app.rotate("app", owner="later")
+    assert {name for name, _ in app.revocable} <= {"STRIPE_KEY"}
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+def test_a_dropped_variable_is_freed_once_it_is_approved(has_record):
+    app = App("dotenv")
+    if not has_record:
+        app.forget_records()
+    app.put(DB_PASSWORD="db-1", STRIPE_KEY="stripe-1")
+    assert app.condition("app").reason == Reason.CONTENT_DAMAGED
+    app.run("approve app --wait")
+    app.settle()
+    assert (app.revocable, app.is_rotation) == ({("JWT_SECRET", 1)}, False)
+
+
+def test_values_that_were_not_compared_count_as_replaced_but_are_not_listed():
+    app = App("dotenv")
+    app.vault.destroy("app", 1)
+    app.put(**FIRST, MAIL_TOKEN="mail-1")
+    assert app.changed("replaced") == app.changed("uncompared") == set(FIRST)
+    assert (app.changed("added"), app.revocable) == ({"MAIL_TOKEN"}, set())
+
+
+def test_a_version_without_a_record_is_compared_in_vault():
+    app = App("dotenv")
+    app.forget_records()
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    assert app.revocable == {("STRIPE_KEY", 1)}
+    app.forget_records()
+    app.settle()
+    assert app.revocable == set()
+
+
+def test_a_password_is_not_unused_while_a_task_has_it_in_another_format():
+    app = App("field")
+    password, *others = app.desired.secrets
+    app.configure(secrets=(replace(password, content=Content(format=Format.JSON)), *others))
+    app.rotate("app", note="the same password")
+    assert app.revocable == set()
+    app.rotate("app", DB_PASSWORD="db-2")
+    assert app.revocable == {("DB_PASSWORD", 1), ("DB_PASSWORD", 2)}
+
+    app.run("pause db_password")
+    app.move_by_hand(app.api, "db_password", 2)
+    app.seconds_pass(10)
+    assert "db-1" in app.values
+    assert app.revocable == set()
+
+
+def test_a_value_is_not_unused_while_another_secret_has_it_in_an_earlier_version():
+    app = App("dotenv", secret("db", RAW["DB_PASSWORD"], "worker"), skips=False)
+    app.run("pause db")
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    app.rotate("app", DB_PASSWORD="db-2")
+    assert "db-1" in app.values
+    assert "DB_PASSWORD" not in {name for name, _ in app.revocable}
+
+
+def test_a_freed_field_stays_so_during_the_rotation_of_another():
+    app = App("dotenv")
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    app.run("pause app")
+    app.rotate("app", DB_PASSWORD="db-2")
+    assert app.revocable == {("STRIPE_KEY", 1)}
