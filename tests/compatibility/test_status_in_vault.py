@@ -1,10 +1,9 @@
-"""Today's ``wait`` and ``list`` understand the status that a released bridge keeps in Vault.
+"""The status that a released bridge keeps in Vault opens, and ``list`` shows it.
 
 That today's bridge still writes every released field is checked in ``test_releases.py``.
 """
 
 import json
-from itertools import filterfalse
 from pathlib import Path
 
 import pytest
@@ -29,7 +28,6 @@ from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait
 from tests.compatibility.commits import since
 from tests.compatibility.stored import leaves
 from tests.compatibility.story import unpacked, vault_environ
-from tests.support.leases import ROTATE_ON_PATH
 
 RECORDS = {
     file.parent.name: json.loads(file.read_text())
@@ -87,30 +85,13 @@ def test_a_document_parses_whole(release, path):
     assert set(leaves(unpacked(data))) - set(leaves(stored_form(document))) == set()
 
 
-def lacks_answers(case):
-    """Return whether the question is about a request, and the status links no credential to it."""
-    release, answer = case
-    return release not in since("fa833ea9") and answer["printed"]["path"].endswith(ROTATE_ON_PATH)
-
-
-@pytest.mark.parametrize("case", list(filter(lacks_answers, ANSWERS)), ids=question)
-def test_a_status_that_cannot_be_judged_is_no_success(case):
+@pytest.mark.parametrize("case", ANSWERS, ids=question)
+def test_a_status_without_outcomes_is_no_success(case):
     release, answer = case
     documents = RECORDS[release]["documents"]
     verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
     assert wait_exit_code(verdicts) == Exit.UNREACHABLE
     assert all("upgrade the bridge" in verdict.to_do for verdict in verdicts.values())
-
-
-@pytest.mark.parametrize("case", list(filterfalse(lacks_answers, ANSWERS)), ids=question)
-def test_the_verdict_is_that_of_the_release(case):
-    release, answer = case
-    documents = RECORDS[release]["documents"]
-    verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
-    results = {name: verdict.result for name, verdict in verdicts.items()}
-    printed = answer["printed"]
-    assert results == {each["secret"]: each["result"] for each in printed["results"]}
-    assert wait_exit_code(verdicts) == printed["exit_code"]
 
 
 def test_a_stopped_release_confirms_nothing():
