@@ -132,7 +132,7 @@ def test_a_patch_of_another_field_belongs_to_an_unconfirmed_rotation(lab):
     value = lab.rotate("key", "key")
     lab.vault.write(lab.mount, "key", key=value, owner="me")
     wait(lab, *UNUSED, "--version", "2")
-    assert "revoke only the value that v2 replaced" in wait(lab, *UNUSED)
+    assert "revoke only the value from before v2" in wait(lab, *UNUSED)
 
 
 def test_a_write_that_missed_its_field_after_a_rotation_is_not_confirmed(lab):

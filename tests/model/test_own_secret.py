@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.cli.wait.follow import closing_lines, last_revocable_value_texts
+from bridge.cli.wait.follow import closing_lines
 from bridge.decide.commands.pending_work import pending_work_of
 from bridge.errors import Exit
 from bridge.report.status.exits import exit_code, plan_for_exit_code
@@ -13,6 +13,7 @@ from tests.model.harness.fields import Application, current_version, wait
 from tests.model.models.leased import LeasedMachine
 from tests.support.fakes import POISON
 from tests.support.fakes.store import secrets_of
+from tests.unit.report.wait_scenes import may_revoke_of
 
 
 def adopted(*arguments, **options) -> Application:
@@ -35,7 +36,7 @@ def rotate_and_retire(application: Application, **fields: str) -> str:
     application.patch(**fields)
     code, seen = wait(application, "app", until_unused=True)
     assert code == Exit.DONE
-    assert last_revocable_value_texts(seen[-1])
+    assert may_revoke_of(seen[-1])
     assert values_in_tasks(application) == set(application.fields.values())
     version = current_version(application, "app")
     return " ".join(

@@ -97,10 +97,8 @@ def wait(
     from bridge.cli.wait.environment import open_vault_with_user_token
     from bridge.cli.wait.follow import (
         closing_lines,
-        is_new_value_tested,
-        last_revocable_value_texts,
         poll_until_final,
-        revocable_values_json,
+        result_as_json,
         wait_exit_code,
         warning_if_awaited_write_is_old,
     )
@@ -127,25 +125,10 @@ def wait(
             lambda line: say(line, err=True),
             outlasts_rollouts=is_timeout_option_omitted(),
         )
-    code = wait_exit_code(verdicts)
     if options.as_json:
-        results = [
-            {"instance": instance or None, "secret": secret or None}
-            | {"result": verdict.result, "message": verdict.message, "to_do": verdict.to_do}
-            for (instance, secret), verdict in verdicts.items()
-        ]
-        request = {"path": path, "version": goal.wanted.version, "until": until}
-        written = {"written": goal.wanted.created or None, "recent": goal.is_recent}
-        outcome = {
-            "exit_code": code,
-            "may_revoke": last_revocable_value_texts(verdicts),
-            "tested": is_new_value_tested(verdicts),
-            "results": results,
-        }
-        print_json(request | written | outcome | {"freed": revocable_values_json(verdicts)})
-        sys.exit(code)
-    for line in with_answering_swarms(
-        list(closing_lines(goal, verdicts, boot_clock() - started)), verdicts
-    ):
-        say(line)
-    sys.exit(code)
+        print_json(result_as_json(goal, verdicts))
+    else:
+        lines = list(closing_lines(goal, verdicts, boot_clock() - started))
+        for line in with_answering_swarms(lines, verdicts):
+            say(line)
+    sys.exit(wait_exit_code(verdicts))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.report.vault_status.documents import FreedValue
+from bridge.report.vault_status.documents import FreedValue, Outcome, SecretStatus
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
@@ -31,6 +31,7 @@ _FINAL_AFTER = {
 }
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
 
+_TELL_OPERATORS = "tell the swarm's operators, who find the next steps in `vault-bridge status`"
 _UNDER_WAY = (WaitResult.ROLLING, WaitResult.UNCONFIRMED)
 
 
@@ -45,7 +46,7 @@ def poll_until_final(
 ) -> Verdicts:
     """Show each change; return the verdicts at a failure, when all are final, or at the timeout."""
     deadline = clock() + timeout
-    previous: Verdicts = {}
+    previous: dict[tuple[str, str], str] = {}
     since: dict[tuple[tuple[str, str], WaitResult], float] = {}
     shown: dict[tuple[str, str], str] = {}
     hurry_until = -inf
@@ -55,10 +56,11 @@ def poll_until_final(
         except VaultUnreachable as error:
             verdicts = {("", ""): WaitVerdict(WaitResult.AWAY, error.message)}
             pause = max(PERIOD, error.retry_after)
-        if _has_new_verdict_about_to_change(verdicts, previous):
+        if any(v.is_imminent and previous.get(key) != v.message for key, v in verdicts.items()):
             hurry_until = clock() + SHORT_FOR
-        previous, now = verdicts, clock()
-        if outlasts_rollouts and _is_any_rollout_advancing(verdicts):
+        previous = {key: verdict.message for key, verdict in verdicts.items()}
+        now = clock()
+        if outlasts_rollouts and any(verdict.is_advancing for verdict in verdicts.values()):
             deadline = now + timeout
         pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
@@ -84,19 +86,6 @@ def poll_until_final(
         sleep(min(pause, deadline - now))
 
 
-def _is_any_rollout_advancing(verdicts: Verdicts) -> bool:
-    return any(verdict.is_advancing for verdict in verdicts.values())
-
-
-def _has_new_verdict_about_to_change(verdicts: Verdicts, previous: Verdicts) -> bool:
-    """Return whether a verdict has just appeared that another usually follows within moments."""
-    for key, verdict in verdicts.items():
-        is_new = key not in previous or previous[key].message != verdict.message
-        if is_new and verdict.is_imminent:
-            return True
-    return False
-
-
 def _should_show_verdict(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:
     """Return whether to show a verdict now, which ``closing_lines`` will not repeat at once."""
     if is_last:
@@ -119,7 +108,8 @@ def _is_wait_outcome_final(verdicts: Verdicts, final: Mapping[tuple[str, str], b
         return True
     # While one secret of the path is held, the others wait in vain for their former value.
     is_held = any(final[key] and EXIT_CODES[verdict.result] for key, verdict in verdicts.items())
-    return is_held and all(final[key] or verdict.reached for key, verdict in verdicts.items())
+    retiring = ("retiring", "retirement held")
+    return is_held and all(final[key] or v.state in retiring for key, v in verdicts.items())
 
 
 def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[str]:
@@ -145,14 +135,12 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         lines = list(
             _advice_lines(unfinished, already_said=KEEP_FORMER_VALUE if keep_former else "")
         )
-        yield from lines or [f"To do: {_fallback_advice(unfinished)}"]
-
-
-def _fallback_advice(unfinished: Verdicts) -> str:
-    """Return the advice for verdicts that have none; only what is under way is worth a wait."""
-    if all(verdict.result in _UNDER_WAY for verdict in unfinished.values()):
-        return "wait again. If nothing changes, tell the swarm's operators"
-    return "tell the swarm's operators, who find the next steps in `vault-bridge status`"
+        if lines:
+            yield from lines
+        elif all(verdict.result in _UNDER_WAY for verdict in unfinished.values()):
+            yield "To do: wait again. If nothing changes, tell the swarm's operators"
+        else:
+            yield f"To do: {_TELL_OPERATORS}"
 
 
 def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str]:
@@ -170,8 +158,8 @@ def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: floa
         note = f" {_revocation_note(goal, verdicts)}"
     elif goal.current and not goal.is_request:
         note = " Before you revoke a former value, wait with `--until unused`."
-    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
-    if done and all(verdict.is_unused_secret for verdict in done):
+    statuses = [verdict.status for verdict in verdicts.values() if verdict.status]
+    if statuses and not any(s.services or s.running_version is not None for s in statuses):
         note = f" No service uses it, so no task has tried it.{note}"
     return f"{subject} has reached all tasks.{note}"
 
@@ -192,59 +180,103 @@ def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
     )
 
 
-def last_revocable_value_texts(verdicts: Verdicts) -> list[str]:
-    """Return each secret's last former value by Vault's number; none unless all are done."""
-    if wait_exit_code(verdicts) != Exit.DONE:
-        return []
-    return sorted(
-        {
-            _with_instance_if_ambiguous(verdict.revocable_value_text, key, verdicts)
-            for key, verdict in verdicts.items()
-            if verdict.revocable_value_text
-        }
-    )
+@dataclass(frozen=True, slots=True)
+class _Rotation:
+    """One secret in one instance whose former value may be revoked."""
+
+    instance: str
+    secret: str
+    outcome: Outcome
+    status: SecretStatus
+
+    @property
+    def is_requested_credential(self) -> bool:
+        """Whether its numbers count credentials, and not versions of the awaited path."""
+        return self.outcome.path != self.status.source
+
+    @property
+    def former_name(self) -> str | None:
+        """The last former value as ``v6`` or ``db_v6``; None if no number stands for it."""
+        number = self.outcome.former_version
+        if number is None:
+            return None
+        if not self.is_requested_credential:
+            return f"v{number}"
+        names = (value.docker_secret for value in self.outcome.freed if value.version == number)
+        return next(names, f"{self.secret}_v{number}")
+
+    @property
+    def freed(self) -> list[FreedValue]:
+        """All its values that may be revoked; empty if they are not known."""
+        if not self.is_requested_credential:
+            return list(self.outcome.freed)
+        # A bare "v2" would mean the awaited path's version.
+        return [
+            replace(value, name=value.docker_secret) if value.name == f"v{value.version}" else value
+            for value in self.outcome.freed
+        ]
 
 
-def _with_instance_if_ambiguous(name: str, key: tuple[str, str], verdicts: Verdicts) -> str:
-    """Return a credential's name with its instance, if several instances count that secret's."""
-    instance, secret = key
-    is_shared = any(other != key and other[1] == secret for other in verdicts)
-    return f"{name} in {instance}" if is_shared and verdicts[key].has_own_numbers else name
-
-
-def revocable_values_json(verdicts: Verdicts) -> list[dict[str, object]]:
-    """Return every value that may be revoked, for ``--json``; none unless all secrets are done."""
+def _finished_rotations(verdicts: Verdicts) -> list[_Rotation]:
+    """Return the secrets whose former value may be revoked; none unless all secrets are done."""
     if wait_exit_code(verdicts) != Exit.DONE:
         return []
     return [
-        {"instance": instance, "secret": secret, **asdict(value)}
+        _Rotation(instance, secret, verdict.outcome, verdict.status)
         for (instance, secret), verdict in verdicts.items()
-        for value in verdict.freed
+        if verdict.outcome and verdict.status and verdict.state == "done"
     ]
 
 
-def is_new_value_tested(verdicts: Verdicts) -> bool:
+def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
+    """Return the document that ``wait --json`` prints."""
+    rotations = _finished_rotations(verdicts) if goal.until_unused else []
+    return {
+        "path": goal.path,
+        "version": goal.wanted.version,
+        "until": "unused" if goal.until_unused else "running",
+        "written": goal.wanted.created or None,
+        "recent": goal.is_recent,
+        "exit_code": wait_exit_code(verdicts),
+        "may_revoke": sorted({name for each in rotations if (name := each.former_name)}),
+        "tested": _is_new_value_tested(verdicts),
+        "results": [
+            {"instance": instance or None, "secret": secret or None}
+            | {"result": verdict.result, "message": verdict.message, "to_do": verdict.to_do}
+            for (instance, secret), verdict in verdicts.items()
+        ],
+        "freed": [
+            {"instance": rotation.instance, "secret": rotation.secret, **asdict(value)}
+            for rotation in rotations
+            for value in rotation.freed
+        ],
+    }
+
+
+def _is_new_value_tested(verdicts: Verdicts) -> bool:
     """Return whether all secrets are done, and each new value that replaces one was tested."""
-    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
-    replacing = [verdict for verdict in done if verdict.revocable_value_text] or done
-    is_done = bool(done) and wait_exit_code(verdicts) == Exit.DONE
-    return is_done and all(verdict.is_tested for verdict in replacing)
+    statuses = [rotation.status for rotation in _finished_rotations(verdicts)]
+    statuses = statuses or [verdict.status for verdict in verdicts.values() if verdict.status]
+    is_done = bool(statuses) and wait_exit_code(verdicts) == Exit.DONE
+    return is_done and all(status.tested for status in statuses)
 
 
-def _revocable_value_names(verdicts: Verdicts) -> list[str]:
+def _revocable_value_names(goal: WaitGoal, rotations: Sequence[_Rotation]) -> list[str]:
     """Return each value that may be revoked once, although several secrets may have had it."""
     docker_names: dict[str, list[str]] = {}
-    for key, verdict in verdicts.items():
-        values = verdict.freed
-        if verdict.revocable_value_text and not values:  # the status does not list them
-            values = (FreedValue(verdict.revocable_value_text, "", None),)
-        for value in values:
-            if verdict.has_own_numbers or value.version is None:
-                docker_names.setdefault(_with_instance_if_ambiguous(value.name, key, verdicts), [])
+    for rotation in rotations:
+        # Each instance counts its own credentials.
+        is_shared = sum(other.secret == rotation.secret for other in rotations) > 1
+        where = f" in {rotation.instance}" if is_shared and rotation.is_requested_credential else ""
+        if not rotation.freed:
+            unknown = f"the last one that worked before {goal.awaited_text}"
+            docker_names.setdefault((rotation.former_name or unknown) + where, [])
+        for value in rotation.freed:
+            if rotation.is_requested_credential or value.version is None:
+                docker_names.setdefault(value.name + where, [])
                 continue
-            number = f"v{value.version}"
-            known_as = docker_names.setdefault(number, [])
-            if value.name != number and value.docker_secret not in known_as:
+            known_as = docker_names.setdefault(f"v{value.version}", [])
+            if value.name != f"v{value.version}" and value.docker_secret not in known_as:
                 known_as.append(value.docker_secret)
     # "Was", since an alias with the new value may have taken that name.
     return [
@@ -268,7 +300,8 @@ def _describe_write_time(goal: WaitGoal, waited: float) -> str:
 
 
 def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
-    names = _revocable_value_names(verdicts)
+    rotations = _finished_rotations(verdicts)
+    names = _revocable_value_names(goal, rotations)
     untried = _untried_former_note(goal, verdicts)
     if untried and not names:
         return untried
@@ -280,14 +313,16 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
     if goal.is_request or goal.current is None:
         return _former_credential_note(names, verdicts)
     values = _join_with_and(names)
-    if is_new_value_tested(verdicts):
+    if _is_new_value_tested(verdicts):
         subject = "values are" if names[1:] else "value is"
         note = f"The former {subject} no longer needed: {values} may be revoked."
     else:
         note = f"No task has the former value. {UNTESTED}: test it before you revoke {values}."
-    done = [verdict for verdict in verdicts.values() if verdict.result == WaitResult.DONE]
     # A version that is named for one field may still have the present value of another.
-    if len({verdict.revocable_value_text for verdict in done if not verdict.has_own_numbers}) > 1:
+    outcomes = (
+        v.outcome for v in verdicts.values() if v.outcome and v.status and not v.status.rotate_on
+    )
+    if len({(outcome.state, outcome.former_version) for outcome in outcomes}) > 1:
         note += " Revoke only the fields that have changed: others may still be in use."
     return f"{note} {untried}".rstrip()
 
@@ -295,18 +330,18 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
 def _former_credential_note(names: Sequence[str], verdicts: Verdicts) -> str:
     subject, verb = "former credential", "is"
     # Its Docker secret, which had its name, is usually removed with its lease.
-    if any(verdict.freed for verdict in verdicts.values()):
+    if any(rotation.freed for rotation in _finished_rotations(verdicts)):
         if names[1:]:
             subject, verb = "former credentials", "are"
         subject += f", {_join_with_and(names)},"
-    if is_new_value_tested(verdicts):
+    if _is_new_value_tested(verdicts):
         return f"The {subject} {verb} no longer needed."
     return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
 
 
 def _untried_former_note(goal: WaitGoal, verdicts: Verdicts) -> str:
     """Return a sentence on a replaced version that no service has had; empty if there is none."""
-    numbers = {v.untried_former for v in verdicts.values() if v.result == WaitResult.DONE}
+    numbers = {verdict.outcome.untried for verdict in verdicts.values() if verdict.outcome}
     if len(numbers) != 1 or None in numbers:
         return ""
     return (

@@ -40,7 +40,6 @@ from bridge.report.vault_status.verdict import (
     WaitGoal,
     WaitResult,
     WaitVerdict,
-    awaited_version_changes_any_secret,
     may_mirror_path,
     wait_verdicts,
 )
@@ -142,12 +141,10 @@ class RotationStatusReader:
                 return {("", ""): WaitVerdict(WaitResult.HELD, message, to_do, inf)}
             goal = replace(goal, current=_find_version(document, document.current))
         instances = [entry for _, entry in statuses if isinstance(entry, InstanceDocuments)]
-        changed = any(awaited_version_changes_any_secret(goal, instance) for instance in instances)
-        goal = replace(goal, changed_elsewhere=changed)
         verdicts = {
             (name, secret): verdict
             for name, entry in statuses
-            for secret, verdict in self._verdicts_of_instance(goal, entry).items()
+            for secret, verdict in self._verdicts_of_instance(goal, entry, instances).items()
         }
         self._has_waited |= any(
             verdict.result in (WaitResult.ROLLING, WaitResult.HELD, WaitResult.AWAY)
@@ -171,11 +168,16 @@ class RotationStatusReader:
         return {(location, ""): unknown for location in self._unknown_locations}
 
     def _verdicts_of_instance(
-        self, goal: WaitGoal, instance: InstanceDocuments | WaitVerdict
+        self,
+        goal: WaitGoal,
+        instance: InstanceDocuments | WaitVerdict,
+        instances: Sequence[InstanceDocuments],
     ) -> dict[str, WaitVerdict]:
         if isinstance(instance, WaitVerdict):
             return {"": instance}
-        verdicts = wait_verdicts(goal, instance)
+        verdicts = wait_verdicts(
+            goal, instance, [each for each in instances if each is not instance]
+        )
         trigger = instance.heartbeat.trigger if instance.heartbeat else None
         if trigger and self._triggers.was_written(trigger):
             return verdicts  # they rest on a read that followed the question

@@ -60,15 +60,10 @@ _OWNER_NAMES = {
 
 @dataclass(frozen=True, slots=True)
 class RequestPath:
-    """The KV path to which Vault's users write requests, such as ``pause``, for an instance.
-
-    Attributes:
-        paused: The names of the paused secrets; the empty name if all are paused.
-    """
+    """The KV path to which Vault's users write requests, such as ``pause``, for an instance."""
 
     settings: RequestSettings
     instance: str
-    paused: Collection[str] = ()
 
     def command(self, command: str, secret: str, *flags: str) -> str:
         """Return the ``vault`` command that writes a request, between backticks.
@@ -92,24 +87,6 @@ class Advice:
     to_do: str = ""
     next_step: str = ""
     steps: tuple[str, ...] = ()
-
-
-def to_do(
-    condition: Condition,
-    secret: DesiredSecret | None,
-    good: int | None,
-    *,
-    holds: Collection[Reason] = (),
-    requests: RequestPath | None = None,
-) -> str:
-    """Return the "To do" text for a user who can reach only Vault; empty if there is nothing to do.
-
-    Args:
-        good: The number of a good version that ``vault kv rollback`` can restore, if any.
-        holds: The reasons for which the secret is held. A hold such as a pause would still stop the
-            rollout once the main problem is solved, so the text also says how to end it.
-    """
-    return VaultUserAdviser(condition, secret, good, requests).advice(holds).to_do
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +138,9 @@ class VaultUserAdviser:
         condition = self.condition
         if cause and cause.owner == Owner.WRITER:
             # The reader can act without a look into the swarm.
-            steps = tuple(step for step in steps if not _is_read_only_command(step))
+            steps = tuple(
+                s for s in steps if not (isinstance(s.action, Shell) and s.action.only_shows)
+            )
         if not steps:
             return Advice()
         service = sole_affected_service(condition, cause) if cause else ""
@@ -218,7 +197,8 @@ class VaultUserAdviser:
                 return f"{text}: it writes a new lease to {source}"
             case Write(corrects):
                 # `put` would drop the path's other fields, and `patch` needs a current version.
-                command = "put" if _is_path_or_version_missing_in_vault(self.condition) else "patch"
+                reasons = {self.condition.reason, self.condition.cause}
+                command = "patch" if reasons.isdisjoint(_NO_CURRENT_VERSION) else "put"
                 text = step_sentence(step, f"{_vault_kv_command(command, source)} @fields.json")
                 if corrects and self.good:
                     restore = _vault_kv_command("rollback", source, f"-version={self.good}")
@@ -275,15 +255,6 @@ def _reason_to_advise_on(condition: Condition, gates: list[Reason]) -> Reason | 
     if condition.state == State.ROLLING:
         return None
     return Reason.OVERDUE if condition.overdue else condition.reason
-
-
-def _is_path_or_version_missing_in_vault(condition: Condition) -> bool:
-    reasons = {condition.reason, condition.cause, condition.root_reason}
-    return not reasons.isdisjoint(_NO_CURRENT_VERSION)
-
-
-def _is_read_only_command(step: Step) -> bool:
-    return isinstance(step.action, Shell) and step.action.only_shows
 
 
 def _must_warn_against_revoking(cause: Reason, condition: Condition) -> bool:

@@ -28,6 +28,20 @@ HEARTBEAT_INTERVAL = 60
 
 RolloutState = Literal["idle", "in progress", "held"]
 FormerValueState = Literal["none", "in use", "unchanged", "unused"]
+OutcomeState = Literal[
+    # Some task lacks the version.
+    "requested",  # it asks for a credential, which is not issued yet
+    "rolling",
+    "held",
+    "failed",
+    # All tasks have the version.
+    "kept",  # only because a later version is held
+    "retiring",  # the former value is still needed, for a while
+    "retirement held",  # the former value is needed or valid until somebody acts
+    "unchanged",  # it has replaced no value
+    "first",  # no former value is known
+    "done",  # the former value may be revoked
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +64,29 @@ class FreedValue:
     name: Annotated[str, Field(alias="name")]
     docker_secret: Annotated[str, Field(alias="docker_secret")]
     version: Annotated[int | None, Field(alias="version")]
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Outcome:
+    """The fate of one version of a Vault path, with regard to one secret.
+
+    Attributes:
+        path: The secret's ``source``, or its ``rotate_on``.
+        created: Vault's ``created_time`` of the version; empty for a generation of a role.
+        former_version: The number of the version whose value may be revoked; None unless the state
+            is "done", or if the number is unknown or ambiguous.
+        freed: All values that may be revoked; empty unless the state is "done", or if they are
+            unknown.
+        untried: The version that was replaced before any service had it. It is not in ``freed``.
+    """
+
+    path: str
+    version: int
+    created: str
+    state: OutcomeState = "rolling"
+    former_version: int | None = None
+    freed: tuple[FreedValue, ...] = ()
+    untried: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +114,8 @@ class SecretStatus:
     """The status document of one secret, as it is stored in Vault.
 
     Attributes:
+        outcomes: The fate of each version. An earlier version without an outcome is superseded.
+            None if the bridge is too old to publish outcomes.
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete: The version that every task has and is healthy on.
         former: Whether the value that the current version replaces may be revoked. Only "unused"
@@ -96,8 +135,8 @@ class SecretStatus:
         overdue: Whether that content is older than ``max_age``.
         expires: When the credential in use stops working, even if it is renewed until then.
         cause: The root cause, on which the advice in ``to_do`` is based.
-        error: Only the error behind a service's failure, without the part of ``message`` that
-            ``summary`` already says; empty if there is none.
+        error: The cause of the current version's failure, which readers show in place of
+            ``message``; empty if there is none, or if ``message`` has more to say.
         replaced: The number of the version that had the former value; None if that is unknown or
             ambiguous.
         freed: All values that may be revoked after the latest rotation. It is empty while a former
@@ -165,10 +204,17 @@ class SecretStatus:
     vault_name: Annotated[str | None, Field(alias="vault_name")] = None
     running_name: Annotated[str | None, Field(alias="running_name")] = None
     running_outside_vault: Annotated[str | None, Field(alias="running_outside_vault")] = None
+    outcomes: Annotated[tuple[Outcome, ...] | None, Field(alias="outcomes")] = None
 
-    def unmirrored_version_name(self, number: int) -> str:
-        """Return how messages name a version of the source, whatever its Docker name is."""
-        return f"v{number}"
+    @property
+    def unfinished_state(self) -> OutcomeState:
+        """The outcome of a version that some task still lacks, and that has not failed."""
+        return "held" if self.rollout == "held" else "rolling"
+
+    def outcome_of(self, path: str, version: Version) -> Outcome | None:
+        """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""
+        key = path, version.version, version.created
+        return next((o for o in self.outcomes or () if (o.path, o.version, o.created) == key), None)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,34 +3,35 @@
 A team has moved in with `smtp_pass_v3`, which is version 1 in Vault. The next Docker secret is
 `smtp_pass_v2_ckcs`. To this reader those names look like a downgrade, so the status in Vault says
 "v1" and "v2". Only a value that Vault lacks goes by its Docker secret.
+
+With `rotate_on`, the reader waits for a version of that path, and would take "v2" for one of those.
+So the status calls such a credential `db_v2`.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
-from bridge.model.versions.source import HAND_MADE_VERSION, Source
-from bridge.model.versions.version_name import VersionName
-
-_NUMBER_IN_NAME = re.compile(r"[_.-]v[0-9]")
-_COMMAND = r"`[^`]*`"
+from bridge.model.versions.source import Source
 
 
+@dataclass(frozen=True, slots=True)
 class VaultNumbering:
     """Vault's numbers for the versions of one secret.
 
-    Args:
+    Attributes:
         document: Vault's latest answer for ``source``.
         versions: The secret's versions, newest first.
+        prefix: The text before ``vN``: the secret's name and ``_`` if it has ``rotate_on``.
     """
 
-    def __init__(
-        self, source: Source, document: Document | Unreadable, versions: Sequence[SecretVersion]
-    ) -> None:
-        self._source, self._document, self._versions = source, document, versions
+    source: Source
+    document: Document | Unreadable
+    versions: Sequence[SecretVersion]
+    prefix: str
 
     def is_outside_vault(self, version: SecretVersion) -> bool:
         """Return whether the version's number stands for another value in Vault, or for none.
@@ -38,42 +39,26 @@ class VaultNumbering:
         Its value was made by hand, is from a former path, or is from before the path was deleted
         or Vault was restored.
         """
-        identity, document = version.identity, self._document
-        if identity.is_hand_made or identity.source != self._source or version.outlived:
+        identity, document = version.identity, self.document
+        if identity.is_hand_made or identity.source != self.source or version.outlived:
             return True
-        if self._source.leased:
+        if self.source.leased:
             return False
         if not isinstance(document, KvDocument):
-            return identity.path_created != self._versions[0].identity.path_created
+            return identity.path_created != self.versions[0].identity.path_created
         if in_vault := document.versions.get(identity.version):
             return in_vault.created != identity.created
         # Vault forgets versions beyond `max_versions`, and does not reuse their numbers.
         return identity.path_created != document.path_created or identity.version > document.current
 
-    def name_of(self, version: SecretVersion) -> VersionName:
+    def name_of(self, version: SecretVersion) -> str:
         """Return a version's name: ``v2``, or its Docker secret if Vault lacks the value."""
         if self.is_outside_vault(version):
-            return VersionName(HAND_MADE_VERSION, version.docker_name)
-        return version.name if self._source.leased else VersionName(version.identity.version)
+            return version.docker_name
+        if self.source.leased and version.name.docker_name:
+            return str(version.name)
+        return self.name_of_number(version.identity.version)
 
-    def translate(self, text: str) -> str:
-        """Return a text for the swarm's operators with Vault's numbers in place of Docker names.
-
-        Commands keep their names. So does a name without a number, which misleads nobody and may
-        be that of an alias or a service too.
-        """
-        if self._source.leased or not any(v.name.docker_name for v in self._versions):
-            return text  # each Docker secret ends in Vault's number
-        numbers = {}
-        for version in self._versions:
-            if self.is_outside_vault(version):
-                continue
-            number = str(self.name_of(version))
-            numbers[str(version.name)] = number
-            if _NUMBER_IN_NAME.search(version.docker_name):
-                numbers[version.docker_name] = number
-        if not numbers:
-            return text
-        names = "|".join(map(re.escape, sorted(numbers, key=len, reverse=True)))
-        pattern = rf"{_COMMAND}|(?:the hand-made )?(?<![\w/.-])({names})(?![\w/-]|\.\w)"
-        return re.sub(pattern, lambda match: numbers.get(match[1], match[0]), text)
+    def name_of_number(self, number: int) -> str:
+        """Return the name of a version of the source, which need not be mirrored."""
+        return f"{self.prefix}v{number}"

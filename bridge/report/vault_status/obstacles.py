@@ -18,7 +18,6 @@ from bridge.decide.versions.use import (
     services_with_untried_files,
     tasks_that_may_hide_crashes_on,
 )
-from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.step import Shell, Step, Steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import DesiredSecret
@@ -31,25 +30,28 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.report.terminal.rows import abbreviated_list
 
+_STEPS_FOR_HAND_MADE_IN_USE = (
+    Step(
+        "let their stack files name the alias, with `name:` below the present key",
+        when="the secret has one, and they need it",
+    ),
+    Step("list these services in the secret's `services`", when="they need the secret"),
+    Step("rename the entry", when="their Docker secret is unrelated"),
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
     """Something that a rotation waits for, such as a missing service or a node that is down.
 
     Attributes:
-        step: ``steps`` as one text; None if there are no steps.
         holds: Whether the obstacle lasts until the swarm's operators act.
         steps: What to do to remove the obstacle.
     """
 
     text: str
-    step: str | None = None
-    holds: bool = False
-    steps: Steps = field(default=(), kw_only=True)
-
-
-def _obstacle_with_steps(text: str, *steps: Step, holds: bool = False) -> Obstacle:
-    return Obstacle(text, format_steps(steps), holds, steps=steps)
+    steps: Steps = ()
+    holds: bool = field(default=False, kw_only=True)
 
 
 def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -59,7 +61,7 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
     """
     for name in (s.name for s in condition.services if s.reason == Reason.SERVICE_MISSING):
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
-        yield _obstacle_with_steps(f"the listed service {name} does not exist", *steps, holds=True)
+        yield Obstacle(f"the listed service {name} does not exist", steps, holds=True)
     for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
         service = swarm.service_by_name.get(job.name)
         if job.state == State.ROLLING and service and not service.is_job:
@@ -69,7 +71,7 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
         elif service:
             text = f"{job.name} is not updated, since that would run it again"
             steps = advice_steps_for(condition, Reason.WOULD_RERUN, service=job.name)
-            yield _obstacle_with_steps(text, *steps, holds=True)
+            yield Obstacle(text, steps, holds=True)
 
 
 def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -79,7 +81,7 @@ def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iter
     """
     for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
         if note := scaled_to_zero_message(job, swarm):
-            yield _obstacle_with_steps(note, *steps_to_run_job(job, swarm))
+            yield Obstacle(note, steps_to_run_job(job, swarm))
 
 
 def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -95,32 +97,31 @@ def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Itera
         text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
         check = Step(f"read the log of {name} before anything is revoked")
         declare, alternative = steps_to_declare_kind(name)
-        yield _obstacle_with_steps(text, check, replace(declare, then=True), alternative)
+        yield Obstacle(text, (check, replace(declare, then=True), alternative))
 
 
 def obstacles_from_zero_replicas(
-    newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
+    newest: SecretVersion, name: str, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
     """Yield the reasons why a rotation waits for services that have 0 replicas.
 
     Each of these services uses a file of the new version that no task has run with yet. The version
-    cannot become good until a task has run with that file.
+    cannot become good until a task has run with that file. ``name`` is its name in messages.
     """
     if newest.is_rollout_complete:
         return
     untried = (
-        swarm.service_by_name.get(name)
-        for name in services_with_untried_files(newest, secret, swarm)
+        swarm.service_by_name.get(service)
+        for service in services_with_untried_files(newest, secret, swarm)
     )
     at_zero = [service for service in untried if service and not service.desired_tasks]
     if jobs := [service.name for service in at_zero if service.is_job]:
-        yield Obstacle(f"{newest.name} awaits the next run of {abbreviated_list(jobs)}", holds=True)
+        yield Obstacle(f"{name} awaits the next run of {abbreviated_list(jobs)}", holds=True)
     if names := [service.name for service in at_zero if not service.is_job]:
         text = (
-            f"no task has run {newest.name} for a whole bake, "
-            f"and {abbreviated_list(names)} is scaled to 0"
+            f"no task has run {name} for a whole bake, and {abbreviated_list(names)} is scaled to 0"
         )
-        yield _obstacle_with_steps(text, Step(f"scale {abbreviated_list(names)} up"), holds=True)
+        yield Obstacle(text, (Step(f"scale {abbreviated_list(names)} up"),), holds=True)
 
 
 def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
@@ -159,50 +160,53 @@ def former_version_obstacles(
     """
     if swarm.has_unparsed_objects:
         for hold in unparsed_object_holds(swarm):
-            yield _obstacle_with_steps(hold.message, *USUAL_STEPS[hold.reason])
+            yield Obstacle(hold.message, USUAL_STEPS[hold.reason])
     tasks = (task for version in former for task in swarm.tasks_by_secret.get(version.id, ()))
     # The tasks of a node that was removed are orphaned in a moment.
     nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
     for name, node_id in sorted(nodes.items()):
         remove = Shell(("docker", "node", "rm", "--force", node_id))
-        yield _obstacle_with_steps(
-            f"tasks on the node {name}, which is down, may still use it",
+        steps = (
             Step(f"bring the node {name} back"),
             Step("remove it", remove, when="it is switched off for good"),
         )
+        yield Obstacle(f"tasks on the node {name}, which is down, may still use it", steps)
     failures = [] if complete.leased else list(recent_failures_on(complete, swarm, swarm.as_of))
     if failures:
         names = _service_names(failures, swarm)
         until = timestamp(max(task.seen for task in failures) + RECENT_FAILURE_SECONDS)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
-    users = _same_versions_used_by_other_secrets(former, swarm)
-    # Another instance has a configuration of its own.
-    foreign = {version.secret for version in users if version.instance != complete.instance}
-    yield from _obstacles_from_other_secrets(
-        users, foreign.union(configured) if foreign else configured, swarm
-    )
+    yield from _obstacles_from_other_secrets(complete, former, swarm, configured)
 
 
 def _obstacles_from_other_secrets(
-    users: Sequence[SecretVersion], configured: Collection[str], swarm: SwarmView
+    complete: SecretVersion,
+    former: Sequence[SecretVersion],
+    swarm: SwarmView,
+    configured: Collection[str],
 ) -> Iterator[Obstacle]:
-    """Yield obstacles for other secrets of the same Vault path that still use the former value."""
-    behind = sorted({version.secret for version in users if version.secret in configured})
-    if behind:
-        step = Step(
-            f"take the next step that is listed for {abbreviated_list(behind)}", by=Owner.WRITER
-        )
-        yield _obstacle_with_steps(
-            f"{abbreviated_list(behind)} of the same path has not moved on", step
-        )
-    removed = [version for version in users if version.secret not in configured]
+    """Yield obstacles for other secrets of the same Vault path that still use a former value."""
+    shared = {
+        version.identity
+        for version in former
+        if version.identity in swarm.identities_in_use and version.id not in swarm.used_secret_ids
+    }
+    if not shared:
+        return
+    users = [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]
+    # Another instance has a configuration of its own.
+    behind = {v.secret for v in users if v.secret in configured or v.instance != complete.instance}
+    if names := abbreviated_list(sorted(behind)):
+        step = Step(f"take the next step that is listed for {names}", by=Owner.WRITER)
+        yield Obstacle(f"the former value is still used through {names}, of the same path", (step,))
+    removed = [version for version in users if version.secret not in behind]
     if aliases := leftover_aliases(removed, swarm):
         text = f"the leftover alias {abbreviated_list(aliases)} has the former value"
-        yield _obstacle_with_steps(text, alias_removal_step(aliases), holds=True)
+        yield Obstacle(text, (alias_removal_step(aliases),), holds=True)
     elif removed:
         names = abbreviated_list(sorted({version.secret for version in removed}))
         step = Step(f"take {names} out of its services")
-        yield _obstacle_with_steps(f"{names} of the same path is in use, but not configured", step)
+        yield Obstacle(f"{names} of the same path is in use, but not configured", (step,))
 
 
 def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:
@@ -213,69 +217,22 @@ def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:
     """
     own = [use for use in condition.hand_made if use.secret == condition.name]
     uses = own or condition.hand_made
-    services = sorted({service for use in uses for service in use.services})
-    aliases = [use.docker_name for use in uses if use.has_alias_name]
-    if aliases and not services:
-        obstacle = obstacle_for_hand_made_alias(aliases, condition)
+    names = abbreviated_list(sorted(use.docker_name for use in uses))
+    services = abbreviated_list(sorted({service for use in uses for service in use.services}))
+    aliases = abbreviated_list(sorted(use.docker_name for use in uses if use.has_alias_name))
+    if services:
+        text = f"the hand-made {names} is still used by {services}"
+        obstacle = Obstacle(text, _STEPS_FOR_HAND_MADE_IN_USE, holds=True)
+    elif aliases:
+        text = f"any deploy may bring the hand-made {aliases}, which may be the former value"
+        obstacle = Obstacle(text, advice_steps_for(condition, Reason.ALIAS_UNMANAGED), holds=True)
     else:
-        obstacle = obstacle_for_hand_made_in_use([use.docker_name for use in uses], services)
+        obstacle = Obstacle(f"the hand-made {names} is still used by a task")
 
     if not own:
         others = abbreviated_list(sorted({use.secret for use in uses}))
         step = Step(f"take the next step that is listed for {others}", by=Owner.WRITER)
-        return _obstacle_with_steps(f"{others} has the same path, and {obstacle.text}", step)
+        return Obstacle(f"{others} has the same path, and {obstacle.text}", (step,))
     if any(case.reason == Reason.HAND_MADE_IN_USE for case in condition.own_steps):
-        steps = advice_steps_for(condition, Reason.HAND_MADE_IN_USE)
-        return replace(obstacle, step=format_steps(steps, condition.name), steps=steps)
+        return replace(obstacle, steps=advice_steps_for(condition, Reason.HAND_MADE_IN_USE))
     return obstacle
-
-
-def obstacle_for_hand_made_in_use(names: Sequence[str], services: Sequence[str]) -> Obstacle:
-    """Return the reason to wait while services or tasks still use hand-made Docker secrets."""
-    text = (
-        f"the hand-made {abbreviated_list(sorted(names))} is still used by "
-        f"{abbreviated_list(services) or 'a task'}"
-    )
-    if not services:
-        return Obstacle(text)
-    return _obstacle_with_steps(
-        text,
-        Step(
-            "let their stack files name the alias, with `name:` below the present key",
-            when="the secret has one, and they need it",
-        ),
-        Step("list these services in the secret's `services`", when="they need the secret"),
-        Step("rename the entry", when="their Docker secret is unrelated"),
-        holds=True,
-    )
-
-
-def obstacle_for_hand_made_alias(names: Sequence[str], condition: Condition) -> Obstacle:
-    """Return the reason to wait while a hand-made Docker secret has the name of an alias.
-
-    Any deploy may then give services that Docker secret, which may hold the former value.
-    """
-    text = (
-        f"any deploy may bring the hand-made {abbreviated_list(sorted(names))}, "
-        "which may be the former value"
-    )
-    steps = advice_steps_for(condition, Reason.ALIAS_UNMANAGED)
-    return Obstacle(text, format_steps(steps, condition.name), holds=True, steps=steps)
-
-
-def _same_versions_used_by_other_secrets(
-    former: Sequence[SecretVersion], swarm: SwarmView
-) -> list[SecretVersion]:
-    """Return the Docker secrets through which other secrets still use the values in ``former``.
-
-    Several secrets may mirror the same Vault path. This secret may be done with a Vault version
-    while another one still uses it.
-    """
-    shared = {
-        version.identity
-        for version in former
-        if version.identity in swarm.identities_in_use and version.id not in swarm.used_secret_ids
-    }
-    if not shared:
-        return []
-    return [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]

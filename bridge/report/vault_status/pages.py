@@ -17,7 +17,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
 from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
-from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus
+from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus, Version
 
 MAX_PAGE_BYTES = 192 * 1024
 """Bytes of JSON in a page. Escaping at most doubles them, and Consul's storage takes 512 KiB."""
@@ -92,7 +92,9 @@ def measure_row(row: SecretRow) -> MeasuredRow:
     This takes far longer than the pagination itself, so callers keep the result while the row is
     unchanged.
     """
-    return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), _row_bytes(row))
+    text = json.dumps(vars(row), separators=(",", ":"))
+    size = len(text) + 5 * sum(map(text.count, "<>&"))  # Vault stores these as \u003c
+    return MeasuredRow(row, zlib.crc32(ascii(row.secret).encode()), size)
 
 
 def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
@@ -113,11 +115,6 @@ def _largest_page_bytes(rows: Sequence[MeasuredRow], count: int) -> int:
     return max(totals)
 
 
-def _row_bytes(row: SecretRow) -> int:
-    text = json.dumps(vars(row), separators=(",", ":"))
-    return len(text) + 5 * sum(map(text.count, "<>&"))  # Vault stores these as \u003c
-
-
 def _truncate_long_message(message: str) -> str:
     return message if len(message) <= _MAX_MESSAGE else message[:_MAX_MESSAGE] + "..."
 
@@ -128,7 +125,12 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     They can be worse than the document's own: a secret that is ``Synced`` there may have a failed
     version, an invalid credential, a failing service or an unfinished rotation.
     """
-    if status.state in (State.SYNCED, State.ROLLING) and _has_current_version_failed(status):
+    if status.seen and not status.rotate_on:
+        current = status.seen
+    else:
+        current = Version(status.vault_version or 0, "")
+    outcome = status.outcome_of(status.source, current)
+    if status.state in (State.SYNCED, State.ROLLING) and outcome and outcome.state == "failed":
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.state in (State.SYNCED, State.ROLLING) and status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
@@ -136,21 +138,11 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
         return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason
-    if status.rollout == "held" and _uses_hand_made_secret(status):
+    reasons = (status.reason, *(service.reason for service in status.services))
+    if status.rollout == "held" and Reason.HAND_MADE_IN_USE in reasons[1:]:
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
-    reasons = (status.reason, *(service.reason for service in status.services))
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
-
-
-def _uses_hand_made_secret(status: SecretStatus) -> bool:
-    return any(service.reason == Reason.HAND_MADE_IN_USE for service in status.services)
-
-
-def _has_current_version_failed(status: SecretStatus) -> bool:
-    if status.seen and not status.rotate_on:
-        return status.seen in status.failed  # by date too: a deleted path counts from 1 again
-    return any(version.version == status.vault_version for version in status.failed)
 
 
 def _is_overdue(status: SecretStatus) -> bool | None:

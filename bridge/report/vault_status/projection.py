@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quarantine
@@ -24,14 +24,15 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOT_CONFIGURED, Reason, ReasonFamily, State
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import LinkedObjects, changed_keys, secret_key
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import timestamp
-from bridge.model.vault.view import NOT_READ_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.model.versions.version_name import VersionName
 from bridge.report.instance_holds import instance_holds_not_in_conditions
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
@@ -47,6 +48,7 @@ from bridge.report.vault_status.completion import (
 from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
+    FreedValue,
     Index,
     RolloutState,
     RowPage,
@@ -58,12 +60,14 @@ from bridge.report.vault_status.documents import (
 from bridge.report.vault_status.freed import values_made_revocable_by
 from bridge.report.vault_status.numbering import VaultNumbering
 from bridge.report.vault_status.obstacles import Obstacle
+from bridge.report.vault_status.outcome import outcomes_of_credentials, outcomes_of_writes
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.sources.static.source import StaticRoles
 
 MAX_ANNOTATION_BYTES = 512
 """Bytes that Vault allows in a value of custom metadata."""
 
+_MAX_OBSTACLES = 5
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
 _HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN, Reason.HAND_MADE_IN_USE)
 _BLOCKED = {reason for reason in Reason if reason.family == ReasonFamily.BLOCKED}
@@ -225,7 +229,7 @@ def _status_parts_by_secret(
 
     A secret is included if it is configured, or still has versions in the swarm.
     """
-    inbox = advice.RequestPath(requests, desired.instance, world.swarm.pauses) if requests else None
+    inbox = advice.RequestPath(requests, desired.instance) if requests else None
     secrets = {secret.name: secret for secret in desired.secrets}
     causes, holds = _reasons_not_mirrored(plan), _lasting_holds_by_secret(plan)
     pending = secrets_awaiting_update_or_quarantine(plan)
@@ -365,19 +369,17 @@ class _SecretStatusBuilder:
 
     @property
     def numbering(self) -> VaultNumbering:
-        return VaultNumbering(self.source, self.world.vault.result_for(self.source), self.versions)
-
-    @property
-    def was_source_read(self) -> bool:
         document = self.world.vault.result_for(self.source)
-        unknown = isinstance(document, Unreadable) and (
-            document == NOT_READ_YET or document.everywhere
-        )
-        return self.desired is None or not unknown
+        prefix = f"{self.condition.name}_" if self.rotate_on else ""
+        return VaultNumbering(self.source, document, self.versions, prefix)
 
     def status_parts(self, plan: Plan) -> _SecretStatusParts:
-        status = self.status(plan) if self.was_source_read else None
-        exists = self.desired and isinstance(self.world.vault.result_for(self.source), KvDocument)
+        document = self.world.vault.result_for(self.source)
+        is_unread = isinstance(document, Unreadable) and (
+            document == NOT_READ_YET or document.everywhere
+        )
+        status = None if self.desired and is_unread else self.status(plan)
+        exists = self.desired and isinstance(document, KvDocument)
         return _SecretStatusParts(
             status=status,
             row=pages.measure_row(pages.row_of(self.condition.name, status)) if status else None,
@@ -399,80 +401,95 @@ class _SecretStatusBuilder:
 
     def status(self, plan: Plan) -> SecretStatus:
         """Return the secret's status document, including the advice on what to do next."""
-        status, waits_for = self._adjust_status_for_hand_made_secrets(
-            *self._status_and_obstacles(plan)
-        )
+        condition, swarm = self.condition, self.world.swarm
+
+        # Find Vault's current version, and the version that all tasks have.
+        document = self.world.vault.result_for(self.rotate_on or self.source)
+        writes, latest = [], None
+        if isinstance(document, KvDocument):
+            writes = [Version(n, v.created) for n, v in sorted(document.versions.items())]
+            latest = next((write for write in writes if write.version == document.current), None)
+        copies = [v for v in self.versions if self.source.leased or _as_write(v) == latest]
+        current = copies[0] if copies else None
+        complete = fully_rolled_out_version(condition, self.versions, swarm, plan.rollouts)
+        if complete and complete.id in plan.unconfirmed:
+            complete = None  # somebody may have revoked its credential
+        reached = complete if complete in copies else None
+
+        waits_for = self._obstacles(current, reached)
+        status = self._facts(latest, current, complete, reached, self._rollout_state(waits_for))
+        has_failed = current and current.failed_service_ids
+        if current and has_failed and is_failure_report_awaiting_rollback(current, swarm, plan):
+            others = (v for v in self.versions if v.failed_service_ids and v is not current)
+            status = replace(status, failed=tuple(map(_as_write, others)), rollout="in progress")
+
+        if condition.hand_made:  # such a Docker secret may hold the former value
+            if any(use.services for use in condition.hand_made if use.secret == condition.name):
+                status = replace(status, complete=None)
+            before = "in use" if status.before_since == "unused" else status.before_since
+            status = replace(status, former="in use", before_since=before, freed=())
+        if condition.hand_made and status.rollout == "idle":
+            waits_for = [obstacles.obstacle_from_hand_made_secrets(condition)]
+            status = replace(status, rollout="held" if waits_for[0].holds else "idle")
+            summary = waits_for[0].text
+        else:
+            summary = self._summary(status, current, waits_for)
+
         reader = advice.VaultUserAdviser(
-            self.condition, self.desired, self._restorable_version(), self.requests
+            condition, self.desired, self._restorable_version(), self.requests
         )
-        awaited = [obstacle.steps for obstacle in waits_for[: wording.MAX_OBSTACLES]]
+        awaited = [obstacle.steps for obstacle in waits_for[:_MAX_OBSTACLES]]
         steps = reader.advice({hold.reason for hold in self.holds}, awaited)
-        aliases = [] if self.desired else leftover_aliases(self.versions, self.world.swarm)
-        if aliases and self.condition.reason in NOT_CONFIGURED:
+        aliases = [] if self.desired else leftover_aliases(self.versions, swarm)
+        if aliases and condition.reason in NOT_CONFIGURED:
             summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
-            status = replace(status, summary=summary, cause=Reason.ALIAS_UNMANAGED)
+            status = replace(status, cause=Reason.ALIAS_UNMANAGED)
             steps = reader.advice_from_steps((alias_removal_step(aliases),))
-        # Messages and steps are shared with `status`, whose readers know the Docker secrets.
-        translate = self.numbering.translate
+
+        outcomes_of = outcomes_of_credentials if self.source.leased else outcomes_of_writes
         return replace(
             status,
-            summary=translate(status.summary),
-            message=translate(status.message),
-            error=translate(status.error),
-            to_do=translate(steps.to_do),
-            next_step=translate(steps.next_step),
-            steps=tuple(map(translate, steps.steps)),
+            summary=summary,
+            to_do=steps.to_do,
+            next_step=steps.next_step,
+            steps=steps.steps,
+            outcomes=tuple(outcomes_of(status, writes)),
         )
 
-    def _adjust_status_for_hand_made_secrets(
-        self, status: SecretStatus, waits_for: list[Obstacle]
-    ) -> tuple[SecretStatus, list[Obstacle]]:
-        """Report the former value as in use if a hand-made Docker secret may still hold it.
+    def _facts(
+        self,
+        latest: Version | None,
+        current: SecretVersion | None,
+        complete: SecretVersion | None,
+        reached: SecretVersion | None,
+        rollout: RolloutState,
+    ) -> SecretStatus:
+        """Return the status document without its summary, advice and outcomes.
 
-        Return the adjusted status, and the obstacles that the rotation waits for. If no rollout is
-        in progress or held, the hand-made Docker secrets are the only obstacle, in place of
-        ``waits_for``.
-
-        While a service uses a hand-made Docker secret that belongs to this secret, no version is
-        reported as fully rolled out.
+        Args:
+            latest: The current version of the KV path in ``source`` or ``rotate_on``.
+            current: The mirrored copy of ``latest``, or the newest generation.
+            complete: The version that all tasks have, and are healthy on.
+            reached: ``complete``, unless Vault has a later version.
         """
-        condition = self.condition
-        if not condition.hand_made:
-            return status, waits_for
-        if any(use.services for use in condition.hand_made if use.secret == condition.name):
-            status = replace(status, complete=None)
-        status = replace(status, former="in use", freed=())
-        if status.before_since == "unused":
-            status = replace(status, before_since="in use")
-        if status.rollout != "idle":
-            return status, waits_for
-        obstacle = obstacles.obstacle_from_hand_made_secrets(condition)
-        status = replace(
-            status, rollout="held" if obstacle.holds else "idle", summary=obstacle.text
+        condition, swarm, versions = self.condition, self.world.swarm, self.versions
+        outside = {version.id for version in filter(self.numbering.is_outside_vault, versions)}
+        running_outside = (
+            version.docker_name
+            for version in reversed(versions)
+            if version.id in outside
+            and version.id in swarm.secret_ids_of_live_tasks
+            and version.identity.version == condition.running_version
         )
-        return status, [obstacle]
-
-    def _status_and_obstacles(self, plan: Plan) -> tuple[SecretStatus, list[Obstacle]]:
-        condition, swarm = self.condition, self.world.swarm
-        complete = self._fully_rolled_out_version(plan)
-        kv_version = _current_kv_version(self.rotate_on or self.source, self.world.vault)
-        current = self._current_version(kv_version)
-        reached = (
-            complete
-            if complete and self._is_current_kv_version_or_leased(complete, kv_version)
-            else None
-        )
-        waits_for = self._obstacles(current, reached)
-        failed = [version for version in self.versions if version.failed_service_ids]
-        rollout = self._rollout_state(waits_for)
-        if (
-            current
-            and current in failed
-            and is_failure_report_awaiting_rollback(current, swarm, plan)
-        ):
-            failed.remove(current)
-            rollout = "in progress"
-        status = SecretStatus(
+        former = former_value_state(reached, versions, swarm)
+        before_since = state_of_value_before_rotation(reached, versions, swarm)
+        freed: tuple[FreedValue, ...] = ()
+        if reached and "unused" in (former, before_since):
+            freed = values_made_revocable_by(reached, versions, swarm, outside)
+        since = current.since if current else None
+        fields = fields_used(self.desired.content) if self.desired else None
+        is_prechecked = bool(self.desired and self.desired.precheck) and not condition.unchecked
+        return SecretStatus(
             source=_vault_path(self.source),
             rotate_on=_vault_path(self.rotate_on) if self.rotate_on else None,
             state=condition.state,
@@ -485,114 +502,69 @@ class _SecretStatusBuilder:
                 ServiceStatus(s.name, s.version, s.state, s.reason) for s in condition.services
             ),
             rollout=rollout,
-            seen=kv_version,
-            complete=_as_document_version(complete) if complete else None,
-            failed=tuple(map(_as_document_version, failed)),
-            former=former_value_state(reached, self.versions, swarm),
+            seen=latest,
+            complete=_as_write(complete) if complete else None,
+            failed=tuple(_as_write(version) for version in versions if version.failed_service_ids),
+            former=former,
             kind=condition.kind,
-            since=_first_version_with_same_content(current),
-            before_since=state_of_value_before_rotation(reached, self.versions, swarm),
-            through=current.since.through if current and current.since else None,
-            fields=self._fields(),
+            since=Version(since.version, since.created) if since else None,
+            before_since=before_since,
+            through=since.through if since else None,
+            fields=() if self.source.leased else tuple(sorted(fields or ())),
             resumes=self._resume_time(current),
-            certificates=valid_certificates(self.versions),
+            certificates=valid_certificates(versions),
             created=_timestamp_or_none(condition.created),
             overdue=condition.overdue,
             overdue_at=_timestamp_or_none(condition.overdue_at),
             expires=_timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
             cause=condition.root_reason,
-            error=self._failure_cause(),
-            replaced=replaced_version_number(reached, self.versions, self._ids_outside_vault()),
+            error=self._failure_cause(current),
+            replaced=replaced_version_number(reached, versions, outside),
             answers=tuple(self._fulfilled_rotation_requests(complete, current)),
             lost=condition.has_lost_credential,
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
-            kept_users=self._kept_users(),
-            tested=self._is_tested(complete),
+            kept_users=tuple(user.name for user in condition.unconfirmed_users if user.has_access),
+            tested=complete is not None
+            and (is_prechecked or have_services_tested(complete, self.probes, swarm)),
             unchecked=condition.unchecked,
-        )
-        status = self._with_version_names(status, current, reached)
-        return wording.with_obstacles(self._with_summary(status, current), waits_for), waits_for
-
-    def _kept_users(self) -> tuple[str, ...]:
-        return tuple(user.name for user in self.condition.unconfirmed_users if user.has_access)
-
-    def _is_tested(self, version: SecretVersion | None) -> bool:
-        if version is None:
-            return False
-        if self.desired and self.desired.precheck and not self.condition.unchecked:
-            return True
-        return have_services_tested(version, self.probes, self.world.swarm)
-
-    def _with_version_names(
-        self, status: SecretStatus, current: SecretVersion | None, reached: SecretVersion | None
-    ) -> SecretStatus:
-        running = self.condition.running_name
-        swarm, outside = self.world.swarm, self._ids_outside_vault()
-        running_outside = (
-            version.docker_name
-            for version in reversed(self.versions)
-            if version.id in outside
-            and version.id in swarm.secret_ids_of_live_tasks
-            and version.identity.version == status.running_version
-        )
-        is_free = "unused" in (status.former, status.before_since)
-        return replace(
-            status,
+            freed=freed,
             vault_name=current.name.docker_name if current else None,
-            running_name=running.docker_name if running else None,
+            running_name=condition.running_name.docker_name if condition.running_name else None,
             running_outside_vault=next(running_outside, None),
-            freed=values_made_revocable_by(reached, self.versions, swarm, outside)
-            if reached and is_free
-            else (),
         )
 
-    def _ids_outside_vault(self) -> set[str]:
-        return {version.id for version in filter(self.numbering.is_outside_vault, self.versions)}
-
-    def _names_of(self, ids: Container[str]) -> list[VersionName]:
-        """Return the names of the secret's versions that are among ``ids``, oldest first."""
-        versions = (version for version in reversed(self.versions) if version.id in ids)
-        return list(dict.fromkeys(map(self.numbering.name_of, versions)))
-
-    def _with_summary(self, status: SecretStatus, current: SecretVersion | None) -> SecretStatus:
-        condition, swarm = self.condition, self.world.swarm
+    def _summary(
+        self, status: SecretStatus, current: SecretVersion | None, waits_for: Sequence[Obstacle]
+    ) -> str:
+        condition, numbering = self.condition, self.numbering
         # Once the version is mirrored, the hold has the name that `status` gives it.
         shown = self._hold_reason() if current else None
         reason = condition.cause or shown or self.cause or self._hold_reason() or condition.reason
-        has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
-        failure = self._failure_summary(current)
         is_due = self.cause == Reason.NEW_VERSION or reason == Reason.RETIRING
-        is_issuing = self.source.leased and is_due
         is_known_invalid = status.lost and not condition.may_lost_credential_work
         summary = wording.secret_summary(
             replace(status, lost=is_known_invalid),
-            failure,
             reason,
-            self._names_of(swarm.secret_ids_of_live_tasks),
-            has_current=has_current,
-            is_issuing=is_issuing,
-            name=self.numbering.name_of(current) if current else None,
-            in_specs=self._names_of(swarm.services_by_secret),
+            current,
+            numbering,
+            self.world.swarm,
+            is_issuing=self.source.leased and is_due,
         )
-        summary += wording.hidden_failures_suffix(condition)
-        summary += wording.damage_suffix(condition, current.flaws if current else None)
-        summary += (
-            wording.overdue_suffix(status)
-            + wording.valid_certificates_suffix(status)
-            + wording.credential_warnings_suffix(condition)
-        )
-        return replace(status, summary=summary)
+        parts = [summary, *wording.summary_warnings(status, condition, current, numbering)]
+        parts += [obstacle.text for obstacle in waits_for[:_MAX_OBSTACLES]]
+        if hidden := waits_for[_MAX_OBSTACLES:]:
+            parts.append(f"and {len(hidden)} more")
+        return "; ".join(parts)
 
-    def _fields(self) -> tuple[str, ...]:
-        if self.desired is None or self.source.leased:
-            return ()
-        return tuple(sorted(fields_used(self.desired.content) or ()))
-
-    def _failure_cause(self) -> str:
-        """Return the error of the service whose failure the secret's message reports, or ""."""
-        message = self.condition.message
-        return next((s.error for s in self.condition.services if s.message == message), "")
+    def _failure_cause(self, current: SecretVersion | None) -> str:
+        """Return the cause of the current version's failure; empty if the message says more."""
+        if current is None or not current.failed_service_ids:
+            return ""
+        failed_on = (s for s in self.condition.services if s.reason == Reason.ROLL_FAILED)
+        if any(service.tasks and service.tasks[0] < service.tasks[1] for service in failed_on):
+            return ""  # the message also says that the service has not recovered
+        return cause_of_failure(next(iter(current.quarantines(QuarantineCause.FAILURE).values())))
 
     def _fulfilled_rotation_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
@@ -621,32 +593,14 @@ class _SecretStatusBuilder:
                     yield Version(version.identity.version, document.versions[number].created)
                     break
 
-    def _fully_rolled_out_version(self, plan: Plan) -> SecretVersion | None:
-        complete = fully_rolled_out_version(
-            self.condition, self.versions, self.world.swarm, plan.rollouts
-        )
-        if complete and complete.id in plan.unconfirmed:
-            return None  # somebody may have revoked its credential
-        return complete
-
-    def _is_current_kv_version_or_leased(
-        self, version: SecretVersion, kv_version: Version | None
-    ) -> bool:
-        return self.source.leased or _as_document_version(version) == kv_version
-
-    def _current_version(self, kv_version: Version | None) -> SecretVersion | None:
-        """Return the Docker secret of Vault's current version, or the newest generation."""
-        return next(
-            (v for v in self.versions if self._is_current_kv_version_or_leased(v, kv_version)), None
-        )
-
     def _obstacles(
         self, current: SecretVersion | None, reached: SecretVersion | None
     ) -> list[Obstacle]:
         swarm = self.world.swarm
         waits_for = list(obstacles.service_obstacles(self.condition, swarm))
         if current and self.desired and self.condition.state == State.SYNCED:
-            waits_for += obstacles.obstacles_from_zero_replicas(current, self.desired, swarm)
+            name = self.numbering.name_of(current)
+            waits_for += obstacles.obstacles_from_zero_replicas(current, name, self.desired, swarm)
             waits_for += obstacles.crash_loop_obstacles(current, swarm)
         if reached and (former := versions_not_yet_revocable(reached, self.versions, swarm)):
             waits_for += obstacles.former_version_obstacles(reached, former, swarm, self.configured)
@@ -688,22 +642,6 @@ class _SecretStatusBuilder:
         held = self._hold_reason() or any(obstacle.holds for obstacle in waits_for)
         return "held" if held else "idle"
 
-    def _failure_summary(self, current: SecretVersion | None) -> str:
-        swarm = self.world.swarm
-        if current is None or not (ids := current.failed_service_ids):
-            return ""
-        failed = [swarm.service_by_id[id_] for id_ in ids if id_ in swarm.service_by_id]
-        name = self.numbering.name_of(current)
-        if swarm.failure_on_removed_service(current) is not None and not failed:
-            return f"{name} failed on a service that was removed since"
-        users = {task.service_id for task in swarm.tasks_by_secret.get(current.id, ())}
-        users |= {service.id for service in swarm.services_by_secret.get(current.id, ())}
-        return wording.failure_summary(
-            name,
-            sorted(service.name for service in failed),
-            rolled_back=not users if "" in ids else users.isdisjoint(ids),
-        )
-
     def _restorable_version(self) -> int | None:
         """Return the number of a version that ``vault kv rollback`` could restore; None if none.
 
@@ -724,13 +662,6 @@ class _SecretStatusBuilder:
         )
 
 
-def _current_kv_version(source: Source, vault: VaultView) -> Version | None:
-    document = vault.result_for(source)
-    if not isinstance(document, KvDocument) or document.current not in document.versions:
-        return None
-    return Version(document.current, document.versions[document.current].created)
-
-
 def _credential_expiry(condition: Condition, now: float) -> float | None:
     """Return when the credential in use expires even if it is renewed; None if that is unknown."""
     lease = condition.running_lease
@@ -748,14 +679,8 @@ def _timestamp_or_none(at: float | None) -> str | None:
     return None if at is None else timestamp(at)
 
 
-def _as_document_version(version: SecretVersion) -> Version:
+def _as_write(version: SecretVersion) -> Version:
     return Version(version.identity.version, version.identity.created)
-
-
-def _first_version_with_same_content(version: SecretVersion | None) -> Version | None:
-    if version is None or version.since is None:
-        return None
-    return Version(version.since.version, version.since.created)
 
 
 def _vault_path(source: Source) -> str:

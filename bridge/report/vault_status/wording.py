@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterator
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
-from bridge.model.versions.version_name import VersionName
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.unconfirmed_users import unconfirmed_users_warning
 from bridge.report.vault_status.documents import SecretStatus
-from bridge.report.vault_status.explanation import (
-    ASK_OPERATORS,
-)
-from bridge.report.vault_status.obstacles import (
-    Obstacle,
-)
+from bridge.report.vault_status.numbering import VaultNumbering
 
 _FORMER = {
     "none": "",
@@ -24,7 +19,6 @@ _FORMER = {
     "unchanged": "; it did not change the value that tasks had",
     "unused": "; the former value is unused",
 }
-MAX_OBSTACLES = 5
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
     Reason.PAUSED: "further rollouts are paused",
@@ -46,92 +40,80 @@ _ALTHOUGH_IN_USE = {
 """By reason, the end of the summary "v2 is in use, but ...", if tasks have the newest version."""
 
 
-def _version_text(version: int | VersionName) -> str:
-    return str(VersionName(version) if isinstance(version, int) else version)
-
-
-def failure_summary(
-    version: int | VersionName, services: Sequence[str], *, rolled_back: bool
-) -> str:
-    """Return the part of a summary that says where a version failed."""
-    where = f" on {abbreviated_list(services)}" if services else ""
-    return f"{_version_text(version)} failed{where}{' and was rolled back' if rolled_back else ''}"
-
-
 def secret_summary(
     status: SecretStatus,
-    failed: str,
     reason: Reason,
-    in_use: Sequence[int | VersionName],
+    current: SecretVersion | None,
+    numbering: VaultNumbering,
+    swarm: SwarmView,
     *,
-    has_current: bool = False,
-    is_issuing: bool = False,
-    name: VersionName | None = None,
-    in_specs: Sequence[VersionName] = (),
+    is_issuing: bool,
 ) -> str:
     """Return a secret's status in one line, such as "v2 is being rolled out".
 
     The line does not change while a rollout goes from task to task.
 
     Args:
-        failed: The text that says where the current version has failed; empty if it has not failed.
         reason: Why the current version is held, if it is.
-        in_use: The versions that tasks have.
-        has_current: Whether tasks have the current version. Comparing numbers with ``in_use`` is
-            not enough, since Vault numbers versions from 1 again after a path was deleted.
+        current: Vault's current version, once it is mirrored.
         is_issuing: Whether a new credential is due, which has no number yet.
-        name: The name of the current version, once it is mirrored.
-        in_specs: The versions that services have, even if they run no task.
     """
-    used = _versions_in_use_text(in_use, in_specs)
-    current = "the secret"
-    if status.vault_version:
-        current = str(name or status.unmirrored_version_name(status.vault_version))
-    if failed:
-        is_only_version = has_current and len(in_use) == 1
-        return f"{failed}; {'tasks still use it' if is_only_version else used}"
-    if status.rollout == "held":
-        return _held_summary(status, reason, current, in_use, used=used, has_current=has_current)
-    if status.reason == Reason.RELEASE_ROLLED_BACK:
-        former = _FORMER[status.former] if status.complete else ""
-        return f"{used}{former}; Swarm rolled back a release that named a retired version"
-    if is_issuing:
-        return f"{used}; a new credential is about to be issued"
-    if status.complete is None or status.state != State.SYNCED:
-        return f"{current} is being rolled out"
-    return used + _FORMER[status.former] if in_use else _summary_without_tasks(status, current)
+    oldest_first = numbering.versions[::-1]
+    in_tasks = (v for v in oldest_first if v.id in swarm.secret_ids_of_live_tasks)
+    in_use = list(dict.fromkeys(map(numbering.name_of, in_tasks)))
+    used = f"{' and '.join(in_use) or 'no version'} {'are' if in_use[1:] else 'is'} in use"
+    in_specs = [numbering.name_of(v) for v in oldest_first if v.id in swarm.services_by_secret]
+    if in_specs and not in_use:  # "no version is in use" would invite a revocation
+        used = f"no task is running, and the next would get {' or '.join(dict.fromkeys(in_specs))}"
 
+    name = "the secret"
+    if status.vault_version and current:
+        name = numbering.name_of(current)
+    elif status.vault_version:
+        name = numbering.name_of_number(status.vault_version)
+    # By id, since Vault numbers versions from 1 again after a path was deleted.
+    has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
+    has_only_current = has_current and len(in_use) == 1
 
-def _summary_without_tasks(status: SecretStatus, current: str) -> str:
-    is_freed = status.former == "unused" and not status.services
-    return f"{current} is mirrored; no task uses it{_FORMER['unused'] if is_freed else ''}"
-
-
-def _versions_in_use_text(
-    names: Sequence[int | VersionName], in_specs: Sequence[VersionName]
-) -> str:
-    if in_specs and not names:  # "no version is in use" would invite a revocation
-        return f"no task is running, and the next would get {' or '.join(map(str, in_specs))}"
-    versions = " and ".join(map(_version_text, names)) or "no version"
-    return f"{versions} {'are' if len(names) > 1 else 'is'} in use"
-
-
-def _held_summary(
-    status: SecretStatus,
-    reason: Reason,
-    current: str,
-    in_use: Sequence[int | VersionName],
-    *,
-    used: str,
-    has_current: bool,
-) -> str:
+    if current and current.failed_service_ids:
+        failure = f"{numbering.name_of(current)} failed{_where_it_failed(current, swarm)}"
+        return f"{failure}; {'tasks still use it' if has_only_current else used}"
+    if status.rollout != "held":
+        return _summary_without_hold(status, name, used, has_tasks=bool(in_use), issues=is_issuing)
     why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
-    if status.vault_version is None or (has_current and len(in_use) == 1):
+    if status.vault_version is None or has_only_current:
         return f"{used}, but {_problem_with_version_in_use_text(status, reason)}{why}"
-    where = " for some services" if has_current else ""
-    return f"{current} is held{where}{why}; {used}"
+    return f"{name} is held{' for some services' if has_current else ''}{why}; {used}"
+
+
+def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
+    ids = version.failed_service_ids
+    names = sorted(swarm.service_by_id[id_].name for id_ in ids if id_ in swarm.service_by_id)
+    if swarm.failure_on_removed_service(version) is not None and not names:
+        return " on a service that was removed since"
+    users = {task.service_id for task in swarm.tasks_by_secret.get(version.id, ())}
+    users |= {service.id for service in swarm.services_by_secret.get(version.id, ())}
+    is_rolled_back = not users if "" in ids else users.isdisjoint(ids)
+    where = f" on {abbreviated_list(names)}" if names else ""
+    return f"{where} and was rolled back" if is_rolled_back else where
+
+
+def _summary_without_hold(
+    status: SecretStatus, name: str, used: str, *, has_tasks: bool, issues: bool
+) -> str:
+    if status.reason == Reason.RELEASE_ROLLED_BACK:
+        former = _FORMER[status.former] if status.complete else ""
+        return f"{used}{former}; Swarm rolled back a release that named a retired version"
+    if issues:
+        return f"{used}; a new credential is about to be issued"
+    if status.complete is None or status.state != State.SYNCED:
+        return f"{name} is being rolled out"
+    if has_tasks:
+        return used + _FORMER[status.former]
+    is_freed = status.former == "unused" and not status.services
+    return f"{name} is mirrored; no task uses it{_FORMER['unused'] if is_freed else ''}"
 
 
 def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> str:
@@ -148,74 +130,39 @@ def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> s
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
 
 
-def hidden_failures_suffix(condition: Condition) -> str:
-    """Return a suffix such as "; api is failing" for the summary line of a secret.
-
-    It names the services that are failing although their state does not say so, because a more
-    important finding is shown instead. It is empty if there are no such services.
-    """
-    names = [service.name for service in condition.services if service.hidden_failure]
-    if not names:
-        return ""
-    return f"; {abbreviated_list(names)} {'are' if names[1:] else 'is'} failing"
-
-
-def damage_suffix(condition: Condition, flaws: str | None) -> str:
-    """Return a summary's suffix on a version that looks damaged and is not held; may be empty."""
+def summary_warnings(
+    status: SecretStatus,
+    condition: Condition,
+    current: SecretVersion | None,
+    numbering: VaultNumbering,
+) -> Iterator[str]:
+    """Yield the warnings that follow a secret's summary, such as "api is failing"."""
+    # A more important finding hides these failures in the services' states.
+    if failing := [service.name for service in condition.services if service.hidden_failure]:
+        yield f"{abbreviated_list(failing)} {'are' if failing[1:] else 'is'} failing"
     is_warned_of = (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_DAMAGED)
-    return f"; the new value looks damaged: {flaws}" if is_warned_of and flaws else ""
+    if is_warned_of and current and current.flaws:
+        yield f"the new value looks damaged: {current.flaws}"
+    if status.overdue:
+        yield f"a rotation is overdue since {status.overdue_at}"
 
-
-def credential_warnings_suffix(condition: Condition) -> str:
-    """Return a suffix for a secret's summary line that warns about its credentials; may be empty.
-
-    It names the former credentials whose revocation has failed. It also says if ``precheck`` does
-    not test the credential in use.
-    """
-    text = ""
-    for credential in condition.unrevoked:
-        if credential.user:
-            text += f"; the user {credential.user} of v{credential.version} may still log in"
-        else:
-            text += f"; the credential of v{credential.version} may still be valid"
-    if warning := unconfirmed_users_warning(condition.unconfirmed_users):
-        text += f"; {warning}"
-    return f"{text}; {condition.unchecked.message}" if condition.unchecked else text
-
-
-def overdue_suffix(status: SecretStatus) -> str:
-    """Return a summary's suffix if the value is older than ``max_age``; otherwise empty."""
-    return f"; a rotation is overdue since {status.overdue_at}" if status.overdue else ""
-
-
-def valid_certificates_suffix(status: SecretStatus) -> str:
-    """Return a summary's suffix on replaced certificates that are still valid; may be empty.
-
-    Whoever has the private key of such a certificate can still use it.
-    """
+    # Whoever has the private key of a replaced certificate can still use it.
     former = [certificate for certificate in status.certificates if certificate.former]
     if status.lost:  # the summary says that the one in use is not valid
         former = [c for c in former if c.version != status.running_version]
-    if not former:
-        return ""
-    last, *others = former
-    text = (
-        f"; the certificate of v{last.version} ({last.serial}) is still valid until {last.expires}"
-    )
-    return text + (f", and {len(others)} more are valid too" if others else "")
+    if former:
+        last, *others = former
+        name = numbering.name_of_number(last.version)
+        more = f", and {len(others)} more are valid too" if others else ""
+        yield f"the certificate of {name} ({last.serial}) is still valid until {last.expires}{more}"
 
-
-def with_obstacles(status: SecretStatus, obstacles: Sequence[Obstacle]) -> SecretStatus:
-    """Append the things that a rotation waits for to the summary line of a secret's status.
-
-    If the status has no advice in ``to_do`` yet, it gets the steps that remove those obstacles.
-    """
-    shown, hidden = obstacles[:MAX_OBSTACLES], len(obstacles[MAX_OBSTACLES:])
-    texts = [obstacle.text for obstacle in shown] + ([f"and {hidden} more"] if hidden else [])
-    to_do = status.to_do or _steps_for_operators_text(shown)
-    return replace(status, summary="; ".join((status.summary, *texts)), to_do=to_do)
-
-
-def _steps_for_operators_text(obstacles: Sequence[Obstacle]) -> str:
-    steps = [obstacle.step for obstacle in obstacles if obstacle.step]
-    return f"{ASK_OPERATORS} {'. Also '.join(steps)}" if steps else ""
+    for credential in condition.unrevoked:
+        name = numbering.name_of_number(credential.version)
+        if credential.user:
+            yield f"the user {credential.user} of {name} may still log in"
+        else:
+            yield f"the credential of {name} may still be valid"
+    if warning := unconfirmed_users_warning(condition.unconfirmed_users):
+        yield warning
+    if condition.unchecked:
+        yield condition.unchecked.message

@@ -19,7 +19,6 @@ from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.table import lease_lines, unchecked_credential_lines
-from bridge.report.vault_status.advice import to_do
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.verdict import WaitGoal, wait_verdicts
 from tests.support.builders import (
@@ -42,7 +41,7 @@ from tests.support.builders import (
 from tests.support.status_documents import build_status_documents
 from tests.unit.decide.credentials.certificate_scenes import HOUR, ISSUER, REVOKES, certificate
 from tests.unit.report.row_scenes import instance_of, paused
-from tests.unit.report.wait_scenes import BAKED, DESIRED, FAILED, swarm
+from tests.unit.report.wait_scenes import BAKED, DESIRED, FAILED, swarm, to_do
 
 LEASED = desired_of(secrets=[leased("api", rotate_on=PATH)])
 CERTIFICATE = desired_of(secrets=[leased("api", role=REVOKES)])

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from bridge.cli.wait.follow import result_as_json
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.report.vault_status.documents import HeartbeatDocument, Index
+from bridge.report.vault_status.advice import VaultUserAdviser
+from bridge.report.vault_status.documents import HeartbeatDocument, Index, Version
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.support.builders import (
     NOW,
@@ -49,7 +53,7 @@ def status_of(world, desired=DESIRED):
     return build_status_documents(desired, world, plan_of(desired, world)).documents["secrets/db"]
 
 
-def verdict_of(status, wanted, current, **goal):
+def verdict_of(status, wanted, current, *others):
     index = Index({str(PATH): ("db",)}, (), {})
     instance = InstanceDocuments(
         folder="f",
@@ -60,4 +64,14 @@ def verdict_of(status, wanted, current, **goal):
         secrets={"db": status},
         now=NOW,
     )
-    return wait_verdicts(WaitGoal(str(PATH), wanted, current, True, **goal), instance)["db"]
+    elsewhere = [replace(instance, secrets={"db": other}) for other in others]
+    return wait_verdicts(WaitGoal(str(PATH), wanted, current, True), instance, elsewhere)["db"]
+
+
+def may_revoke_of(verdicts):
+    """Return ``may_revoke`` of `wait --until unused --json`."""
+    return result_as_json(WaitGoal(str(PATH), Version(1, ""), None, True), verdicts)["may_revoke"]
+
+
+def to_do(condition, secret, good, requests=None):
+    return VaultUserAdviser(condition, secret, good, requests).advice().to_do

@@ -15,7 +15,7 @@ from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
 from bridge.report.vault_status import inventory, inventory_output, pages
-from bridge.report.vault_status.advice import RequestPath, to_do
+from bridge.report.vault_status.advice import RequestPath
 from bridge.report.vault_status.documents import (
     Index,
     RowPage,
@@ -24,6 +24,7 @@ from bridge.report.vault_status.documents import (
     pack_as_string,
     parse_status_document,
 )
+from bridge.report.vault_status.outcome import outcomes_of_credentials
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -40,7 +41,16 @@ from tests.support.builders import (
 )
 from tests.support.status_documents import build_status_documents
 from tests.unit.report.row_scenes import held, instance_of, paused
-from tests.unit.report.wait_scenes import BAKED, BEAT, DESIRED, FAILED, RETIRED, status_of, swarm
+from tests.unit.report.wait_scenes import (
+    BAKED,
+    BEAT,
+    DESIRED,
+    FAILED,
+    RETIRED,
+    status_of,
+    swarm,
+    to_do,
+)
 
 REQUESTS = RequestPath(RequestSettings(), "paris")
 PUT = "vault kv put secret/bridge-requests/paris"
@@ -112,6 +122,7 @@ def test_waiting_for_a_request_never_shows_the_number_of_the_request(has_seen):
     path, request = str(KvPath("", "secret", "rotate")), Version(47, "2999-01-01T00:00:00Z")
     status = status_of(world, desired_of(secrets=[leased("api")]))
     status = replace(status, rotate_on=path, seen=request if has_seen else Version(46, created(1)))
+    status = replace(status, outcomes=tuple(outcomes_of_credentials(status, [status.seen])))
     goal = WaitGoal(path, request, request, is_request=True)
     instance = instance_of(index=Index({path: ("db",)}, (), {}), secrets={"db": status})
     verdict = wait_verdicts(goal, instance)["db"]

@@ -10,9 +10,10 @@ import pytest
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
-from bridge.report.vault_status.advice import RequestPath, to_do
+from bridge.report.vault_status.advice import RequestPath
 from tests.support.builders import wanted
 from tests.unit.report.row_scenes import held
+from tests.unit.report.wait_scenes import to_do
 
 REQUESTS = RequestPath(RequestSettings(), "paris")
 

@@ -9,12 +9,14 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from bridge.cli.wait.follow import closing_lines, last_revocable_value_texts
+from bridge.cli.wait.follow import closing_lines
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.stored.replaced import ReplacedVersion, write_replaced_versions
 from bridge.model.stored.requests import RotationRequest
+from bridge.model.versions.labels import REPLACES
 from bridge.report.vault_status.documents import Index, Version
 from bridge.report.vault_status.inventory import RUNNING, InstanceListing
 from bridge.report.vault_status.inventory_output import csv_of, print_listings
-from bridge.report.vault_status.numbering import VaultNumbering
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from tests.support.builders import (
@@ -33,7 +35,15 @@ from tests.support.builders import (
 from tests.support.status_documents import build_status_documents
 from tests.unit.decide.aliases.stack import Stack
 from tests.unit.report.row_scenes import instance_of, paused
-from tests.unit.report.wait_scenes import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of
+from tests.unit.report.wait_scenes import (
+    BAKED,
+    FAILED,
+    RETIRED,
+    may_revoke_of,
+    status_of,
+    swarm,
+    verdict_of,
+)
 
 EARLIER = "2026-01-01T00:00:00Z"
 
@@ -53,10 +63,10 @@ def listed(status):
     return console.file.getvalue(), csv_of(listings)
 
 
-def ending(status, **goal):
-    verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen, **goal)}
+def ending(status):
+    verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen)}
     lines = closing_lines(WaitGoal(str(PATH), status.seen, status.seen, True), verdicts)
-    return last_revocable_value_texts(verdicts), "\n".join(lines)
+    return may_revoke_of(verdicts), "\n".join(lines)
 
 
 @pytest.mark.parametrize(
@@ -101,29 +111,17 @@ def test_a_number_that_a_restored_vault_has_given_to_another_value_is_not_offere
     assert "you revoke db_v2 (its number no longer applies in Vault) and v1." in text
 
 
-@pytest.mark.parametrize(
-    ("text", "translated"),
-    [
-        ("db_v3 is set aside.", "v1 is set aside."),
-        ("back on db_v3 (version 1 in Vault).", "back on v1."),
-        ("keep db_v3: `rollback db --to db_v3`", "keep v1: `rollback db --to db_v3`"),
-        ("db_v30, old_db_v3 and /run/secrets/db_v3", "db_v30, old_db_v3 and /run/secrets/db_v3"),
-    ],
-)
-def test_only_whole_names_outside_commands_are_translated(text, translated):
-    versions = moved_in({}, "db_v3").swarm.versions_of(desired_of().instance, "db")
-    assert VaultNumbering(PATH, document(2), versions).translate(text) == translated
-
-
-def verdicts_with_a_credential(*instances):
+def verdicts_with_a_credential(*instances, labels=None):
     """Version 2 of the path has replaced version 1, and the credential 2 with the credential 3."""
     request = RotationRequest(str(PATH), 2, created(2))
-    world = leased_world([generation_secret(3, labels=request.label)], [service_of("api", "db_v3")])
+    replaces = {REPLACES: write_replaced_versions([ReplacedVersion("id-db_v2", "db_v2", 2)])}
+    secret = generation_secret(3, labels=request.label | replaces | (labels or {}))
+    world = leased_world([secret], [service_of("api", "db_v3")])
     world = replace(
         world, vault=replace(world.vault, paths={**world.vault.paths, PATH: document(2)})
     )
     credential = status_of(world, desired_of(secrets=[leased("api", rotate_on=PATH)]))
-    secrets = {"key": status_of(swarm(RETIRED, BAKED)), "db": replace(credential, replaced=2)}
+    secrets = {"key": status_of(swarm(RETIRED, BAKED)), "db": credential}
     instance = instance_of(index=Index({str(PATH): tuple(secrets)}, (), {}), secrets=secrets)
     goal = WaitGoal(str(PATH), Version(2, created(2)), Version(2, created(2)), True)
     verdicts = wait_verdicts(goal, instance)
@@ -132,14 +130,22 @@ def verdicts_with_a_credential(*instances):
 
 def test_a_credentials_number_is_not_taken_for_a_version_of_the_path():
     goal, verdicts = verdicts_with_a_credential("x")
-    assert last_revocable_value_texts(verdicts) == ["db_v2", "v1"]
+    assert may_revoke_of(verdicts) == ["db_v2", "v1"]
     assert verdicts["x", "db"].message.startswith("db_v3 is in use")
     assert next(closing_lines(goal, verdicts)).endswith("you revoke v1 and db_v2.")
 
 
 def test_each_instance_counts_its_own_credentials():
-    _, verdicts = verdicts_with_a_credential("x", "y")
-    assert last_revocable_value_texts(verdicts) == ["db_v2 in x", "db_v2 in y", "v1"]
+    goal, verdicts = verdicts_with_a_credential("x", "y")
+    assert may_revoke_of(verdicts) == ["db_v2", "v1"]
+    assert "db_v2 in x and db_v2 in y" in next(closing_lines(goal, verdicts))
+
+
+def test_a_quoted_error_keeps_its_numbers():
+    mark = Quarantine(QuarantineCause.FAILURE, created(2), "unsupported protocol v1")
+    _, verdicts = verdicts_with_a_credential("x", labels={quarantine_label_name(""): mark.write()})
+    assert verdicts["x", "db"].message.startswith("db_v3 failed")
+    assert "unsupported protocol v1" in verdicts["x", "db"].message
 
 
 def status_in(stack):
@@ -151,7 +157,7 @@ def closing_text(stack):
     goal = WaitGoal(status.source, status.seen, status.seen, True)
     instance = instance_of(index=Index({status.source: ("db",)}, (), {}), secrets={"db": status})
     verdicts = {("x", "db"): wait_verdicts(goal, instance)["db"]}
-    return last_revocable_value_texts(verdicts), "\n".join(closing_lines(goal, verdicts))
+    return may_revoke_of(verdicts), "\n".join(closing_lines(goal, verdicts))
 
 
 @pytest.mark.parametrize("has_alias", [False, True])

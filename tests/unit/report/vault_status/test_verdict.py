@@ -23,6 +23,7 @@ from bridge.model.stored.requests import Pause
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD, ROLL, SAME_BYTES, UNUSED
 from bridge.report.vault_status.documents import Version
+from bridge.report.vault_status.outcome import outcomes_of_writes
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,
@@ -368,7 +369,8 @@ def test_a_secret_without_services_makes_no_later_write_a_rotation():
     }
     status = status_of(swarm(RETIRED, BAKED, BAKED | since, BAKED | since, on=4))
     status = replace(status, services=(), former="none")
-    assert verdict_of(status, Version(3, created(3)), Version(4, created(4))).result == "held"
+    (outcome,) = outcomes_of_writes(status, [Version(3, created(3))])
+    assert outcome.state == "unchanged"
 
 
 @pytest.mark.parametrize(("elsewhere", "result"), [(False, "held"), (True, "done")])
@@ -377,7 +379,8 @@ def test_a_field_may_stay_if_another_instance_has_a_changed_one(elsewhere, resul
         status_of(swarm(BAKED, BAKED | {SAME_BYTES: "id-db_v1"})),
         Version(2, created(2)),
     )
-    assert verdict_of(status, second, second, changed_elsewhere=elsewhere).result == result
+    others = [status_of(swarm(RETIRED, BAKED))] if elsewhere else []
+    assert verdict_of(status, second, second, *others).result == result
 
 
 @pytest.mark.parametrize(("timeout", "waits"), [(7200, True), (600, False)])

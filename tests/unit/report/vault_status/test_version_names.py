@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 
 import pytest
 
-from bridge.cli.wait.follow import closing_lines, revocable_values_json
+from bridge.cli.wait.follow import closing_lines, result_as_json
 from bridge.model.configuration.desired import Retain
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.replaced import (
@@ -18,7 +18,6 @@ from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.versions.labels import REPLACES, SAME_BYTES
 from bridge.model.versions.version_name import display_name_of_version
 from bridge.operate.requests import Operator
-from bridge.report.vault_status.documents import SecretStatus, parse_status_document
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict
 from tests.support.builders import PATH, document, secret_of, service_of, world_of
 from tests.support.status_documents import build_status_documents
@@ -141,13 +140,6 @@ def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
     assert f"you revoke v1 (was db_v8 in Docker) and {FORGOTTEN}." in last_line(status)
 
 
-def test_the_document_of_an_earlier_release_still_gives_the_number():
-    stored = asdict(rotated(ADOPTED))
-    for key in ("freed", "vault_name", "running_name", "tested", "kept_users"):
-        del stored[key]
-    assert "test it before you revoke v1." in last_line(parse_status_document(SecretStatus, stored))
-
-
 def test_a_number_that_vault_has_reused_is_not_offered():
     (value,) = rotated(secret_of(2, labels=RETIRED, born="2026-01-01T00:00:00Z")).freed
     assert (value.docker_secret, value.version) == ("db_v2", None)
@@ -166,10 +158,10 @@ def test_a_recorded_version_with_the_value_in_use_is_not_named():
 def test_nothing_is_freed_while_another_swarm_is_behind():
     status = rotated(ADOPTED)
     verdicts = {("x", "db"): verdict_of(status, status.seen, status.seen)}
-    assert revocable_values_json(verdicts)
-    assert (
-        revocable_values_json(verdicts | {("y", "db"): WaitVerdict(WaitResult.ROLLING, "")}) == []
-    )
+    goal = WaitGoal(str(PATH), status.seen, status.seen, True)
+    assert result_as_json(goal, verdicts)["freed"]
+    behind = {("y", "db"): WaitVerdict(WaitResult.ROLLING, "")}
+    assert result_as_json(goal, verdicts | behind)["freed"] == []
 
 
 def test_the_audit_report_names_the_adopted_version_that_a_service_is_back_on():

@@ -8,7 +8,6 @@ import pytest
 
 from bridge.cli.wait.follow import (
     closing_lines,
-    last_revocable_value_texts,
     poll_until_final,
     wait_exit_code,
 )
@@ -37,7 +36,15 @@ from tests.support.builders import (
 )
 from tests.unit.decide.credentials import static_scenes as static
 from tests.unit.report.row_scenes import instance_of
-from tests.unit.report.wait_scenes import BAKED, FAILED, RETIRED, status_of, swarm, verdict_of
+from tests.unit.report.wait_scenes import (
+    BAKED,
+    FAILED,
+    RETIRED,
+    may_revoke_of,
+    status_of,
+    swarm,
+    verdict_of,
+)
 
 
 def waited(world, number, age=5.0):
@@ -45,7 +52,7 @@ def waited(world, number, age=5.0):
     verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
     assert wait_exit_code(verdicts) == 0
     goal = WaitGoal(str(PATH), version, version, True, age=age)
-    return last_revocable_value_texts(verdicts), list(closing_lines(goal, verdicts))
+    return may_revoke_of(verdicts), list(closing_lines(goal, verdicts))
 
 
 def only(*secrets, current):
@@ -63,13 +70,8 @@ ROTATED = {CONTENT_ORIGIN: ContentOrigin(3, created(3), rotated=True).write()}
         (swarm(RETIRED, BAKED), 2, ["v1"]),
         (swarm(RETIRED, FAILED | {UNUSED: PATH_CREATED}, BAKED, on=3), 3, ["v1"]),
         (swarm(RETIRED, RETIRED, BAKED | {SAME_BYTES: "id-db_v1"}, on=3), 3, ["v2"]),
-        (
-            only(secret_of(3, labels=BAKED | ROTATED), current=3),
-            3,
-            ["the last one that worked before v3"],
-        ),
     ],
-    ids=["first", "first mirrored", "rotation", "after a failure", "kv rollback", "pruned"],
+    ids=["first", "first mirrored", "rotation", "after a failure", "kv rollback"],
 )
 def test_the_former_version_is_named_if_there_is_one(world, number, freed):
     values, (line,) = waited(world, number)
@@ -82,9 +84,15 @@ def test_the_former_version_is_named_if_there_is_one(world, number, freed):
 def test_a_number_from_before_the_path_was_deleted_is_not_named():
     old = secret_of(1, labels=RETIRED, born="2026-01-01T00:00:00Z")
     old = replace(old, id="id-old", name="old")
-    assert waited(only(old, secret_of(2, labels=BAKED), current=2), 2)[0] == [
-        "the last one that worked before v2"
-    ]
+    may_revoke, (line,) = waited(only(old, secret_of(2, labels=BAKED), current=2), 2)
+    assert may_revoke == []
+    assert "old (its number no longer applies in Vault)" in line
+
+
+def test_a_value_without_a_name_is_described_only_in_the_text():
+    may_revoke, (line,) = waited(only(secret_of(3, labels=BAKED | ROTATED), current=3), 3)
+    assert may_revoke == []
+    assert "before you revoke the last one that worked before v3" in line
 
 
 def test_a_former_credential_without_a_known_name_gets_no_description():
@@ -172,9 +180,11 @@ def test_the_engines_clock_does_not_decide_on_a_static_roles_request(engine_ahea
 
 def test_a_field_that_stays_is_not_freed_with_the_others():
     second = Version(2, created(2))
+    rotated = status_of(swarm(RETIRED, BAKED))
+    kept = status_of(swarm(BAKED, BAKED | {SAME_BYTES: "id-db_v1"}))
     verdicts = {
-        ("x", "password"): WaitVerdict(WaitResult.DONE, "", revocable_value_text="v1"),
-        ("x", "user"): WaitVerdict(WaitResult.DONE, ""),
+        ("x", name): verdict_of(status, second, second, rotated)
+        for name, status in (("password", rotated), ("user", kept))
     }
     (line,) = closing_lines(WaitGoal(str(PATH), second, second, True), verdicts)
     assert "only the fields that have changed" in line

@@ -4,10 +4,11 @@ import pytest
 
 from bridge.decide.commands.vault_requests import BadRequest, parse_request
 from bridge.model.reasons import State
-from bridge.report.vault_status.advice import RequestPath, to_do
+from bridge.report.vault_status.advice import RequestPath
 from tests.model.harness.operated import Operated, entry
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
+from tests.unit.report.wait_scenes import to_do
 
 NEW = ["crt2", "key2"]
 
