@@ -63,7 +63,13 @@ def read_listings(
     listings: list[InstanceListing] = []
     used_prefixes = set()
     for label, mount, folder in instance_folders(vault, locations, instances):
-        if listing := _InstanceReader(vault, label, mount, folder).read(sleep):
+        try:
+            listing = _InstanceReader(vault, label, mount, folder).read(sleep)
+        except PERMISSION_ERRORS as error:
+            message = f"its status cannot be read: {error.message}"
+            verdict = WaitVerdict(WaitResult.UNCONFIRMED, message, READER_POLICY_HINT)
+            listing = inventory.unreadable_listing(label, verdict)
+        if listing:
             listings.append(listing)
             used_prefixes.add(f"{mount}/{folder.rpartition('/')[0]}")
     # A mistyped name or prefix must not look like a swarm in which all is well.
@@ -97,14 +103,6 @@ class _InstanceReader:
 
     def read(self, sleep: Callable[[float], None]) -> InstanceListing | None:
         """Return the instance's listing; None if it is retired."""
-        try:
-            return self._read_listing(sleep)
-        except PERMISSION_ERRORS as error:
-            message = f"its status cannot be read: {error.message}"
-            verdict = WaitVerdict(WaitResult.UNCONFIRMED, message, READER_POLICY_HINT)
-            return inventory.unreadable_listing(self._label, verdict)
-
-    def _read_listing(self, sleep: Callable[[float], None]) -> InstanceListing | None:
         instance, pages = self._read_heartbeat_and_listing_pages()
         for pause in _RETRY_PAUSES:
             if instance is None or not _is_listing_partly_written(instance, pages):

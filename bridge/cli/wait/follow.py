@@ -67,10 +67,12 @@ def poll_until_final(
             (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
             for key, verdict in verdicts.items()
         }
-        final = {
-            key: _is_verdict_final(verdict, now - since[key, verdict.result], deadline - now)
-            for key, verdict in verdicts.items()
-        }
+        final = {}
+        for key, verdict in verdicts.items():
+            # A hold that ends in time, as when a window opens, is waited for.
+            ends_in_time = verdict.ends_in is not None and verdict.ends_in < deadline - now
+            has_lasted = now - since[key, verdict.result] >= _FINAL_AFTER.get(verdict.result, inf)
+            final[key] = verdict.result in _FINAL_AFTER and has_lasted and not ends_in_time
         is_decided = _is_wait_outcome_final(verdicts, final)
         for key, verdict in verdicts.items():
             lasted = now - since[key, verdict.result]
@@ -348,12 +350,6 @@ def _untried_former_note(goal: WaitGoal, verdicts: Verdicts) -> str:
         f"It replaced v{numbers.pop()}, which is not known to have worked. Revoke its credential,"
         f" unless v{goal.wanted.version} only corrects a typo and holds the same one."
     )
-
-
-def _is_verdict_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:
-    if verdict.ends_in is not None and verdict.ends_in < time_left:
-        return False  # such as a window that opens in time
-    return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]
 
 
 def wait_exit_code(verdicts: Verdicts) -> Exit:

@@ -100,21 +100,17 @@ def instance_folders(
     """
     used_names: set[str] = set()
     for mount, prefix in locations:
-        for name in _instance_names(vault, mount, prefix):
+        try:
+            listed = KvDocumentStore(vault.session, mount).names(f"{prefix}/")
+        except VaultRefused as error:
+            message = f"the status at {mount}/{prefix} cannot be listed ({error.message})"
+            raise VaultError(message, hint=f"check --status, or {READER_POLICY_HINT}") from None
+        for name in (entry.removesuffix("/") for entry in listed if entry.endswith("/")):
             if only and name not in only:
                 continue
             label = f"{mount}/{prefix}/{name}" if name in used_names else name
             used_names.add(name)
             yield label, mount, f"{prefix}/{name}"
-
-
-def _instance_names(vault: Vault, mount: str, prefix: str) -> list[str]:
-    try:
-        listed = KvDocumentStore(vault.session, mount).names(f"{prefix}/")
-    except VaultRefused as error:
-        message = f"the status at {mount}/{prefix} cannot be listed ({error.message})"
-        raise VaultError(message, hint=f"check --status, or {READER_POLICY_HINT}") from None
-    return [name.removesuffix("/") for name in listed if name.endswith("/")]
 
 
 def vault_time(vault: Vault) -> float:

@@ -75,15 +75,22 @@ class RotationStatusReader:
         self._mount, self._path_in_mount, engine = split_mount_and_path(vault, path)
         self._locations = [split_mount_and_path(vault, prefix)[:2] for prefix in prefixes]
         self._unknown_locations: list[str] = []
+        looks_like_role = path.split("/")[-2] in ("creds", "static-creds")
         if not prefixes:
-            mounts = self._default_status_mounts(engine)
+            may_be_kv = engine == "kv2" or not (engine or looks_like_role)
+            own = [self._mount] if may_be_kv else []
+            mounts = list(dict.fromkeys((*own, StatusSettings().mount)))
             self._locations, self._unknown_locations = default_locations(vault, path, mounts)
         self._indexes: dict[str, tuple[StoredDocument, StoredDocument]] = {}
         self._triggers = TriggerWriter(vault, path, warn)
         self._has_waited = False
         self._started = inf
+        # The token may not see a role's engine, but a status says what the path is.
         self._is_role = engine != "kv2" and (
-            self._path_looks_like_role() or self._status_lists_path_as_role()
+            looks_like_role
+            or any(
+                s.source == path and s.kind not in _NUMBERED for s in self._read_secret_statuses()
+            )
         )
         if engine == "kv1" and not self._is_role:
             raise VaultRefused(
@@ -111,7 +118,7 @@ class RotationStatusReader:
             raise VaultRefused(Reason.NO_VERSION, f"Vault has {missing} at {self._path}")
         current = _find_version(document, document.current)
         age = vault_time(self._vault) - parse_seconds(wanted.created)
-        is_request = self._is_path_only_used_for_rotate_on()
+        is_request = {status.rotate_on for status in self._read_secret_statuses()} == {self._path}
         return WaitGoal(self._path, wanted, current, until_unused, is_request=is_request, age=age)
 
     def poll(self, goal: WaitGoal) -> Verdicts:
@@ -232,7 +239,7 @@ class RotationStatusReader:
     def _read_instance(
         self, mount: str, folder: str, now: float
     ) -> InstanceDocuments | WaitVerdict:
-        store, full_path = self._document_store_for_mount(mount), f"{mount}/{folder}"
+        store, full_path = KvDocumentStore(self._vault.session, mount), f"{mount}/{folder}"
         stored_heartbeat = store.read(f"{folder}/{HEARTBEAT}")
         cached = self._indexes.get(full_path)
         if (
@@ -264,32 +271,15 @@ class RotationStatusReader:
             },
         )
 
-    def _path_looks_like_role(self) -> bool:
-        return self._path.split("/")[-2] in ("creds", "static-creds")
-
-    def _status_lists_path_as_role(self) -> bool:
-        """Return whether a status lists the path as a role; the token may not see that engine."""
-        return any(
-            s.source == self._path and s.kind not in _NUMBERED for s in self._read_secret_statuses()
-        )
-
-    def _is_path_only_used_for_rotate_on(self) -> bool:
-        return {status.rotate_on for status in self._read_secret_statuses()} == {self._path}
-
     def _read_secret_statuses(self) -> Iterator[SecretStatus]:
         instances = (
             entry for _, entry in self._read_instances(0.0) if isinstance(entry, InstanceDocuments)
         )
         return (status for entry in instances for status in entry.secrets.values() if status)
 
-    def _default_status_mounts(self, engine: str) -> list[str]:
-        may_be_kv = engine == "kv2" or not (engine or self._path_looks_like_role())
-        own = [self._mount] if may_be_kv else []
-        return list(dict.fromkeys((*own, StatusSettings().mount)))
-
     def _read_kv_metadata(self) -> KvDocument:
         try:
-            raw = self._document_store_for_mount(self._mount).metadata(self._path_in_mount)
+            raw = KvDocumentStore(self._vault.session, self._mount).metadata(self._path_in_mount)
         except VaultRefused as error:
             if error.reason != Reason.PERMISSION_DENIED:
                 raise
@@ -297,9 +287,6 @@ class RotationStatusReader:
                 f"the token may not see the versions of {self._path}", hint=error.hint
             ) from None
         return parse_kv_metadata(raw) if raw else KvDocument("", 0, {})
-
-    def _document_store_for_mount(self, mount: str) -> KvDocumentStore:
-        return KvDocumentStore(self._vault.session, mount)
 
 
 def with_answering_swarms(lines: Sequence[str], verdicts: Verdicts) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from bridge.errors import LoginRefused, VaultRefused, VaultUnreachable
+from bridge.errors import LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
 from bridge.report.vault_status.documents import TriggerEntry
 from bridge.servers.vault import Vault
@@ -49,42 +49,28 @@ class TriggerWriter:
         return f"{trigger.mount}/{trigger.path}" in self._written_at
 
     def write_once(self, trigger: TriggerEntry) -> None:
-        """Write a trigger, unless it was written since the last ``forget``, or refused."""
+        """Write a trigger, unless it was written since the last ``reset``, or refused."""
         full_path = f"{trigger.mount}/{trigger.path}"
         if full_path in self._written_at or full_path in self._refused:
             return
         try:
             self._written_at[full_path] = self._write(trigger)
-        except (VaultRefused, LoginRefused) as error:
-            self._give_up_on_trigger(full_path, error.message)
-        except _UnsafeTriggerPath as error:
-            self._give_up_on_trigger(full_path, str(error))
+        except (VaultRefused, LoginRefused, _UnsafeTriggerPath) as error:
+            self._refused.add(full_path)
+            self._warn(
+                f"The trigger {full_path} was not written: {error.message}. The answer rests on the"
+                " bridge's latest poll instead; `vault-bridge policy --reader` prints the rights"
+                " that it needs."
+            )
 
     def reset(self) -> bool:
         """Let ``write_once`` write again; return whether any trigger was written."""
         written, self._written_at = self._written_at, {}
         return bool(written)
 
-    def _give_up_on_trigger(self, full_path: str, why: str) -> None:
-        self._refused.add(full_path)
-        self._warn(
-            f"The trigger {full_path} was not written: {why}. The answer rests on the bridge's"
-            " latest poll instead; `vault-bridge policy --reader` prints the rights that it needs."
-        )
-
     def _write(self, trigger: TriggerEntry) -> float:
         """Write the trigger, and return Vault's timestamp of the write."""
-        self._require_path_in_kv2_mount(trigger)
-        store = KvDocumentStore(self._vault.session, trigger.mount)
-        for _ in range(_TRIES):
-            current = self._read_and_validate_trigger_document(store, trigger.path)
-            with suppress(CheckAndSetFailed):  # by another `wait`
-                cas = current.version if current else None
-                return store.write(trigger.path, {"paths": [self._path]}, cas).created
-        raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
-
-    def _require_path_in_kv2_mount(self, trigger: TriggerEntry) -> None:
-        """Refuse a suspicious path: a document names it, and the token may overwrite secrets."""
+        # Refuse a suspicious path: a document names it, and the token may overwrite secrets.
         mount, engine = mount_and_engine_type_of(
             self._vault.session, f"{trigger.mount}/{trigger.path}"
         )
@@ -94,6 +80,14 @@ class TriggerWriter:
             )
         if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
             raise _UnsafeTriggerPath("it is not a path in a KV v2 mount")
+
+        store = KvDocumentStore(self._vault.session, trigger.mount)
+        for _ in range(_TRIES):
+            current = self._read_and_validate_trigger_document(store, trigger.path)
+            with suppress(CheckAndSetFailed):  # by another `wait`
+                cas = current.version if current else None
+                return store.write(trigger.path, {"paths": [self._path]}, cas).created
+        raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
 
     def _read_and_validate_trigger_document(
         self, store: KvDocumentStore, path: str
@@ -111,5 +105,5 @@ class TriggerWriter:
         return current
 
 
-class _UnsafeTriggerPath(Exception):
+class _UnsafeTriggerPath(VaultError):
     """The trigger path in a heartbeat is not safe to write."""

@@ -197,9 +197,9 @@ class StatusWriter:
             self._write_heartbeat_if_due()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
             self._copies.force_reread_of_oldest_document()  # somebody may have deleted it
-        has_more = self._documents.attempt_due_writes(
-            self._documents_to_write(), self._write_document_if_changed
-        )
+        wanted = self._projection.documents
+        due = {key: wanted[key] for key in self._copies.outdated() if wanted.get(key)}
+        has_more = self._documents.attempt_due_writes(due, self._write_document_if_changed)
         has_more = (
             self._pages.attempt_due_writes(
                 self._row_pages_to_write(), self._write_document_if_changed
@@ -331,23 +331,17 @@ class StatusWriter:
 
     # --- documents -------------------------------------------------------------------------------
 
-    def _wanted_document(self, key: str) -> _Document | None:
-        return self._projection.documents.get(key) or self._projection.pages.get(key)
-
     def _forget_documents(self) -> None:
         self._copies.clear()
         self._listed = False
-
-    def _documents_to_write(self) -> dict[str, object]:
-        wanted = self._projection.documents
-        return {key: wanted[key] for key in self._copies.outdated() if wanted.get(key)}
 
     def _row_pages_to_write(self) -> dict[str, object]:
         pages, outdated = self._projection.pages, self._copies.outdated()
         return {key: pages[key] for key in outdated if key in pages}
 
     def _write_document_if_changed(self, key: str) -> None:
-        wanted, path = self._wanted_document(key), self._folder + key
+        wanted = self._projection.documents.get(key) or self._projection.pages.get(key)
+        path = self._folder + key
         assert wanted  # noqa: S101 - only those are due
         copy = self._copies.get(key)
         # a write without an answer may have been carried out

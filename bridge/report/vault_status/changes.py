@@ -69,8 +69,15 @@ class ChangeTracker:
         if latest is None or must_decide_all_secrets(latest[0], after):
             return None
         before, former_plan = latest
-        keys.update(keys_of_changed_inputs(before, after), _keys_changed_in_plan(former_plan, plan))
-        keys.update(self._paths_with_version_deleted_between(before.vault.as_of, world.vault.as_of))
+        keys.update(
+            keys_of_changed_inputs(before, after),
+            map(service_key, changed_keys(former_plan.rollouts, plan.rollouts)),
+            former_plan.unconfirmed ^ plan.unconfirmed,
+        )
+        # `delete_version_after` hides a version at its time, without any change to the metadata.
+        for source, times in self._deletion_times.items():
+            if any((at <= before.vault.as_of) != (at <= world.vault.as_of) for at in times):
+                keys.add(source)
         if world.swarm.as_of != before.swarm.as_of:
             keys.update(
                 _keys_whose_status_depends_on_time(
@@ -78,9 +85,10 @@ class ChangeTracker:
                 )
             )
         touched = self._links.group_of(keys, at_rest=lambda _: True)
-        return touched | LinkedObjects(
-            frozenset((*also, *_keys_of_changed_conditions(former_plan, plan)))
-        )
+        if former_plan.conditions != plan.conditions:
+            by_name = ({c.name: c for c in each.conditions} for each in (former_plan, plan))
+            also = also.union(map(secret_key, changed_keys(*by_name)))
+        return touched | LinkedObjects(frozenset(also))
 
     def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
         """Return the secrets and services needed to rebuild the status of those in ``touched``."""
@@ -97,26 +105,6 @@ class ChangeTracker:
             self._deletion_times.pop(source, None)
             if times:
                 self._deletion_times[source] = times
-
-    def _paths_with_version_deleted_between(self, earlier: float, later: float) -> Iterator[Source]:
-        """Yield the KV paths with a version whose deletion time lies between the two times.
-
-        ``delete_version_after`` hides a version at that time, without any change to the metadata.
-        """
-        for source, times in self._deletion_times.items():
-            if any((at <= earlier) != (at <= later) for at in times):
-                yield source
-
-
-def _keys_of_changed_conditions(before: Plan, after: Plan) -> Iterator[Key]:
-    if before.conditions != after.conditions:
-        by_name = ({c.name: c for c in plan.conditions} for plan in (before, after))
-        yield from map(secret_key, changed_keys(*by_name))
-
-
-def _keys_changed_in_plan(before: Plan, after: Plan) -> Iterator[Key]:
-    yield from map(service_key, changed_keys(before.rollouts, after.rollouts))
-    yield from before.unconfirmed ^ after.unconfirmed
 
 
 def _keys_whose_status_depends_on_time(world: World, plan: Plan, since: float) -> Iterator[Key]:

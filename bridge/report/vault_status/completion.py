@@ -26,7 +26,6 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.report.vault_status.documents import Certificate, FormerValueState
 
@@ -54,22 +53,8 @@ def fully_rolled_out_version(
     used = used or [version for version in versions if not version.outlived][:1]
     if len(used) != 1 or _is_rollout_success_in_doubt(condition, used[0], swarm):
         return None
-    healthy = (
-        _is_service_healthy_and_not_rolling(s, rollouts)
-        and _service_fully_runs_version(s, used[0], swarm, rollouts.get(s.name))
-        for s in condition.services
-    )
-    return used[0] if all(healthy) else None
-
-
-def _is_service_healthy_and_not_rolling(
-    condition: ServiceCondition, rollouts: Mapping[str, RolloutStatus]
-) -> bool:
-    rollout = rollouts.get(condition.name)
-    if rollout and (rollout.unhealthy or rollout.phase == Phase.UNKNOWN):
-        return False
-    may_fail = condition.reason in (Reason.SERVICE_UNHEALTHY, Reason.KIND_UNKNOWN)
-    return condition.state != State.ROLLING and not may_fail
+    runs = (_is_healthy_on(used[0], s, swarm, rollouts.get(s.name)) for s in condition.services)
+    return used[0] if all(runs) else None
 
 
 def _is_rollout_success_in_doubt(
@@ -87,21 +72,21 @@ def _is_rollout_success_in_doubt(
     return rollback or swarm.has_unparsed_objects or version.quarantined or may_be_invalid
 
 
-def _service_fully_runs_version(
-    condition: ServiceCondition,
+def _is_healthy_on(
     version: SecretVersion,
+    condition: ServiceCondition,
     swarm: SwarmView,
     rollout: RolloutStatus | None,
 ) -> bool:
+    """Return whether a service is healthy, is not rolling, and has a version in all its tasks."""
+    if rollout and (rollout.unhealthy or rollout.phase == Phase.UNKNOWN):
+        return False
+    may_fail = condition.reason in (Reason.SERVICE_UNHEALTHY, Reason.KIND_UNKNOWN)
+    if may_fail or condition.state == State.ROLLING:
+        return False
     service = swarm.service_by_name.get(condition.name)
     if service is None or version.id not in service.secret_ids or version.is_rolling_to(service.id):
         return False
-    return _all_tasks_run_version(service, version, swarm, rollout.resting if rollout else 0)
-
-
-def _all_tasks_run_version(
-    service: Service, version: SecretVersion, swarm: SwarmView, resting: int
-) -> bool:
     tasks = [
         t
         for t in swarm.tasks_by_service.get(service.id, ())
@@ -111,7 +96,7 @@ def _all_tasks_run_version(
         return False  # such as a task with the hand-made secret from before the bridge
     if service.update_would_rerun:
         return version.is_rollout_complete or has_service_run_version(service, version, swarm)
-    up = sum(task.running and not task.lost for task in tasks) + resting
+    up = sum(task.running and not task.lost for task in tasks) + (rollout.resting if rollout else 0)
     return version.is_rollout_complete and up >= service.desired_tasks
 
 
@@ -140,7 +125,9 @@ def former_value_state(
         return "unchanged"
     if versions_not_yet_revocable(complete, versions, swarm):
         return "in use"
-    return "unused" if others or _has_earlier_generation(complete) else "none"
+    # A generation is pruned as soon as its credential has ended, so only the number shows it.
+    has_earlier_generation = complete.identity.source.leased and complete.identity.version > 1
+    return "unused" if others or has_earlier_generation else "none"
 
 
 def _repeats_previous_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> bool:
@@ -160,11 +147,6 @@ def _repeats_previous_value(complete: SecretVersion, versions: Sequence[SecretVe
     # The predecessor may have differed only in a trailing newline, and may be gone by now: a
     # switch removes an adopted alias, while older hand-made Docker secrets stay.
     return bool(complete.alike) and complete.content_dates.unchanged
-
-
-def _has_earlier_generation(version: SecretVersion) -> bool:
-    # A generation is pruned as soon as its credential has ended, so only the number shows it.
-    return version.identity.source.leased and version.identity.version > 1
 
 
 def replaced_version_number(
@@ -197,15 +179,12 @@ def replaced_version_number(
 def _is_kv_secret_without_users(
     complete: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> bool:
-    return not complete.leased and not any(
-        _is_used_or_aliased(version, complete, swarm) for version in versions
+    is_used = any(
+        v.id in swarm.services_by_secret or v.id in swarm.tasks_by_secret for v in versions
     )
-
-
-def _is_used_or_aliased(version: SecretVersion, complete: SecretVersion, swarm: SwarmView) -> bool:
-    if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
-        return True
-    return version.id in swarm.version_ids_held_by_aliases and version.id != complete.id
+    former_ids = (version.id for version in versions if version.id != complete.id)
+    is_aliased = any(id_ in swarm.version_ids_held_by_aliases for id_ in former_ids)
+    return not (complete.leased or is_used or is_aliased)
 
 
 def state_of_value_before_rotation(

@@ -33,15 +33,15 @@ def values_made_revocable_by(
     good = [version for version in versions if version.counts_as_working and version.id not in same]
     # A copy from `resync` has no label of its own.
     labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
+    recorded, further = [], []
     if labelled:
         recorded = [entry for entry in labelled.replaces if entry.id not in same]
         # The label cannot know what was adopted or rolled out after it was written.
-        further = [
-            version for version in good if parse_seconds(version.good) > labelled.managed_since
-        ]
-    else:
-        recorded = []
-        further = _most_recently_replaced_versions(complete, good)
+        further = [v for v in good if parse_seconds(v.good) > labelled.managed_since]
+    elif good and not (good[0].identity.is_hand_made and complete.since):
+        # Otherwise a version in between is gone, and a list without it would mislead.
+        last, *older = good
+        further = [last, *(v for v in older if last.unused and v.unused == last.unused)]
     entries = [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
@@ -53,24 +53,6 @@ def values_made_revocable_by(
         for e in entries
     )
     return tuple(dict.fromkeys(freed))
-
-
-def _most_recently_replaced_versions(
-    complete: SecretVersion, good: Sequence[SecretVersion]
-) -> list[SecretVersion]:
-    """Return the newest replaced version, and any older ones declared unused at the same time.
-
-    Args:
-        complete: The version that all services now run.
-        good: The versions that have worked in the services and whose value differs from that of
-            ``complete``, newest first.
-    """
-    if not good:
-        return []
-    last, *older = good
-    if last.identity.is_hand_made and complete.since:
-        return []  # a version in between is gone, and a list without it would mislead
-    return [last, *(version for version in older if last.unused and version.unused == last.unused)]
 
 
 def _as_revocable_value(

@@ -106,9 +106,7 @@ def print_listings(listings: Sequence[InstanceListing], console: Console, now: f
     table.add_column(step, max_width=console.width // 3, overflow="fold")
     for listing in listings:
         for row in rows_of(listing):
-            table.add_row(
-                *(_styled_cell(cell, row) for cell in _table_cells(listing, row, now).items())
-            )
+            table.add_row(*_table_cells(listing, row, now))
     # With one instance its name says nothing. The whole step is below the table.
     spare = ("SOURCE", *(() if listings[1:] else ("INSTANCE",)), "AGE", "NEXT STEP", "REPLACE BY")
     print_table(table, console, spare=spare)
@@ -117,49 +115,31 @@ def print_listings(listings: Sequence[InstanceListing], console: Console, now: f
         print_wrapped(line, console)
 
 
-def _table_cells(listing: InstanceListing, row: SecretRow, now: float) -> dict[str, str]:
-    created = parse_seconds_or_none(row.created or "")
-    age = rounded_duration_text(now - created) if created else ""
-    cells = (
-        listing.name,
-        row.secret,
-        row.source,
-        _running_and_vault_version_text(row),
-        age,
-        _state_text(row),
-    )
-    return dict(
-        zip(_TITLES, (*cells, _expiry_text(row, now), _next_step_cell(row, now)), strict=True)
-    )
-
-
-def _styled_cell(cell: tuple[str, str], row: SecretRow) -> Text:
-    title, text = cell
-    return Text(encode.line(text) or "-", style=_state_style(row) if title == "STATE" else "")
-
-
-def _state_style(row: SecretRow) -> str:
-    code = row_exit_code(row)
-    if code == Exit.DONE:
-        return ROLLING if row.state == State.ROLLING else ""
-    return HELD if code == Exit.HELD else FAILED
-
-
-def _running_and_vault_version_text(row: SecretRow) -> str:
-    """Return the running version, and Vault's version if that differs: ``v1 -> v2``."""
-    names = [
-        f"v{number}" for number in (row.running_version, row.vault_version) if number is not None
-    ]
+def _table_cells(listing: InstanceListing, row: SecretRow, now: float) -> list[Text]:
+    # The running version, and Vault's if that differs: `v1 -> v2`.
+    versions = [f"v{n}" for n in (row.running_version, row.vault_version) if n is not None]
     if row.running_outside_vault:
-        names[:1] = [row.running_outside_vault]
-    return " -> ".join(dict.fromkeys(names))
-
-
-def _state_text(row: SecretRow) -> str:
+        versions[:1] = [row.running_outside_vault]
+    created = parse_seconds_or_none(row.created or "")
     state = row.state
     if row.overdue:
         state = "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
-    return f"{state}, unchecked" if row.unchecked else state
+    texts = (
+        listing.name,
+        row.secret,
+        row.source,
+        " -> ".join(dict.fromkeys(versions)),
+        rounded_duration_text(now - created) if created else "",
+        f"{state}, unchecked" if row.unchecked else state,
+        _expiry_text(row, now),
+        _next_step_cell(row, now),
+    )
+    cells = [Text(encode.line(text) or "-") for text in texts]
+    if code := row_exit_code(row):
+        cells[_TITLES.index("STATE")].style = HELD if code == Exit.HELD else FAILED
+    elif row.state == State.ROLLING:
+        cells[_TITLES.index("STATE")].style = ROLLING
+    return cells
 
 
 def _expiry_text(row: SecretRow, now: float) -> str:

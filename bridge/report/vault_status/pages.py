@@ -130,11 +130,13 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     else:
         current = Version(status.vault_version or 0, "")
     outcome = status.outcome_of(status.source, current)
-    if status.state in (State.SYNCED, State.ROLLING) and outcome and outcome.state == "failed":
+    if status.state not in (State.SYNCED, State.ROLLING):
+        return status.state, status.reason
+    if outcome and outcome.state == "failed":
         return State.DEGRADED, Reason.ROLL_FAILED
-    if status.state in (State.SYNCED, State.ROLLING) and status.lost:
+    if status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
-    if status.state in (State.SYNCED, State.ROLLING) and status.failing:
+    if status.failing:
         return State.DEGRADED, Reason.SERVICE_UNHEALTHY  # until the update has repaired it
     if status.state != State.SYNCED or status.rollout == "idle":
         return status.state, status.reason

@@ -157,15 +157,14 @@ class StatusDocumentBuilder:
         elif group.keys:
             self._rebuild_documents_of_changed_secrets(group, desired, world, plan, requests)
 
-        of_requests = _requests_document(world, requests)
+        of_requests = requests_status(world.swarm, configured=requests is not None)
         is_untouched = group is not None and not group.keys
         assembled_from = plan.conditions, of_requests, holds.get("")
         if latest and is_untouched and latest.assembled_from == assembled_from:
             projection = latest.projection
         else:
-            annotates = self._annotates
             projection = _assemble_documents(
-                desired, plan, self._entries, of_requests, annotates=annotates
+                desired, plan, self._entries, of_requests, annotates=self._annotates
             )
         self._latest = _LatestBuild(
             projection=projection,
@@ -259,7 +258,7 @@ def _assemble_documents(
     desired: Desired,
     plan: Plan,
     entries: Mapping[str, _SecretStatusParts],
-    of_requests: Mapping[str, RequestsStatus],
+    of_requests: RequestsStatus | None,
     *,
     annotates: bool,
 ) -> StatusDocuments:
@@ -292,16 +291,12 @@ def _assemble_documents(
         for hold in plan.holds
         for source in hold.refused
     }
+    answers = {REQUESTS: of_requests} if of_requests else {}
     return StatusDocuments(
-        {INDEX: Index(dict(paths), trees, unresolved, refused), **of_requests, **documents},
+        {INDEX: Index(dict(paths), trees, unresolved, refused), **answers, **documents},
         {source: _summary_for_kv_metadata(by_name) for source, by_name in summaries.items()},
         pages.paginate_measured(rows) if all(documents.values()) else {},
     )
-
-
-def _requests_document(world: World, requests: RequestSettings | None) -> dict[str, RequestsStatus]:
-    status = requests_status(world.swarm, configured=requests is not None)
-    return {REQUESTS: status} if status else {}
 
 
 def _lasting_holds_by_secret(plan: Plan) -> dict[str, tuple[Hold, ...]]:

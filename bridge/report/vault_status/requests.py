@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bridge.model.configuration.settings import VaultSettings
-from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer, RequestLog
+from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.vault.policy_rule import Rule
@@ -46,9 +46,20 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
     log = swarm.vault_requests
     if not configured and log.read_from is None:
         return None
-    state, message = _request_reading_state_and_message(
-        log, configured=configured, has_state=swarm.has_state
-    )
+    state, message = "Reading", ""
+    if not (configured or log.path):
+        state = "Off"
+        message = "`vault.requests` is not set: nothing that is written now is carried out"
+    elif not swarm.has_state:
+        state = "Starting"
+        message = (
+            "the swarm has no state config: the first secret creates it, and if it was lost, an"
+            " operator's `vault-bridge resume`"
+        )
+    elif log.problem:
+        state, message = "Unreadable", log.problem
+    elif not log.after:
+        state, message = "Starting", "the bridge has yet to read the path for the first time"
     return RequestsStatus(
         path=log.path,
         state=state,
@@ -69,23 +80,6 @@ def _latest_answers_summary(answers: tuple[RequestAnswer, ...]) -> str:
         if answer.is_for_dropped_versions and parse_seconds(answer.at) > since
     ]
     return " ".join(map(answer_line, (*lost, latest)))
-
-
-def _request_reading_state_and_message(
-    log: RequestLog, *, configured: bool, has_state: bool
-) -> tuple[str, str]:
-    if not (configured or log.path):
-        return "Off", "`vault.requests` is not set: nothing that is written now is carried out"
-    if not has_state:
-        return "Starting", (
-            "the swarm has no state config: the first secret creates it, and if it was lost, an"
-            " operator's `vault-bridge resume`"
-        )
-    if log.problem:
-        return "Unreadable", log.problem
-    if not log.after:
-        return "Starting", "the bridge has yet to read the path for the first time"
-    return "Reading", ""
 
 
 def answer_line(answer: RequestAnswer) -> str:
