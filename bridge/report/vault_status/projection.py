@@ -21,14 +21,13 @@ from bridge.model.configuration.settings import RequestSettings
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.findings import failures_of
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NOT_CONFIGURED, Reason, ReasonFamily, State
-from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import LinkedObjects, changed_keys, secret_key
 from bridge.model.swarm.view import group_by_key
-from bridge.model.text.engine_phrases import cause_of_failure
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import KvDocument, Unreadable
@@ -559,7 +558,7 @@ class _SecretStatusBuilder:
         failed_on = (s for s in self.condition.services if s.reason == Reason.ROLL_FAILED)
         if any(service.tasks and service.tasks[0] < service.tasks[1] for service in failed_on):
             return ""  # the message also says that the service has not recovered
-        return cause_of_failure(next(iter(current.quarantines(QuarantineCause.FAILURE).values())))
+        return failures_of(current, self.world.swarm)[0].quoted
 
     def _fulfilled_rotation_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
