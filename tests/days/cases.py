@@ -84,6 +84,8 @@ CASES = {
     ),
     "a switch stops no old task": "start-first,slow-start,deploys,during",
     "the pull of an image makes no start late": "check-10-5-3,slow-pull,during",
+    "a stopped old task is no outage": "3-tasks,delay-10s,check-30-10-10,stop,during",
+    "not even the only one, while the new task is in time": "start-first,check-30-30-3,stop,during",
 }
 
 WITH_EXCEPTIONS = {

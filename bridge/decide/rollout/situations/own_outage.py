@@ -89,10 +89,11 @@ def _is_down_since_update(
 ) -> bool:
     if down_since is None:
         return False
-    # A service that had only just come back still counts as down, but its start gets its time.
-    return down_since >= updated_at or rollout.context.now >= task_start_deadline(
-        rollout, updated_at
-    )
+    if rollout.context.now >= task_start_deadline(rollout, updated_at):
+        return True
+    # The start gets its time if the service had only just come back, or has lost an old task.
+    failures = rollout.history.tasks_with_outcome(FAILURE_OUTCOMES)
+    return down_since >= updated_at and not any(task.created < updated_at for task in failures)
 
 
 def _copy_was_up_label_to_current_credentials(
@@ -160,8 +161,11 @@ def _are_tasks_missing_due_to_failure(
     """Return whether tasks are missing because of a failure, not just a ``stop-first`` update."""
     if not rollout.is_in_progress or rollout.status.phase == Phase.FAILED:
         return True
-    if any(rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=since)):
-        return True
+    # A task from before the update may be stopped or fail for a cause of its own.
+    version_ids = {version.id for version in labelled}
+    for task in rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=since):
+        if task.created >= since or task.secret_ids & version_ids:
+            return True
     if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True
     # Swarm may keep no ended task, and one that never becomes healthy may not end at all.

@@ -99,6 +99,16 @@ def test_a_running_update_is_an_outage_once_a_task_has_failed_in_it(ago, is_down
     assert bool(plan_of(DESIRED, world).rollouts["api"].down_after) == is_down
 
 
+@pytest.mark.parametrize(("age", "is_down"), [(9000, False), (8, True)])
+def test_a_failed_task_from_before_the_update_is_not_its_outage(age, is_down):
+    api = service_of("api", "db_v2", **MOVES | {"desired_tasks": 2})
+    ended = {"state": "complete", "desired_state": "shutdown", "seen": NOW - 5}
+    tasks = [task_of(api, "db_v1", created=NOW - age, **ended), task_of(api, "db_v2", number=2)]
+    was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
+    world = world_of(document(2), versions("db", GOOD, rolled("db_v1") | was_up), [api], tasks)
+    assert bool(plan_of(DESIRED, world).rollouts["api"].down_after) == is_down
+
+
 def test_no_task_is_late_once_the_service_is_scaled_to_0():
     api = service_of("api", "db_v2", desired_tasks=0)
     overdue = {WAS_UP + api.id: f"{timestamp(NOW - 70)} {timestamp(NOW - 10)}"}
