@@ -14,6 +14,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.health import Health
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.source import Source
@@ -106,6 +108,10 @@ class Context:
     def has_hand_made_secret(self, source: Source) -> bool:
         """Return whether a hand-made Docker secret may hold a former value of a path."""
         return bool(self.hand_made_secrets_of(source))
+
+    def health_of(self, service: Service) -> Health:
+        """Return how a service is doing in this cycle."""
+        return self.world.swarm.health_of(service, self.now)
 
     @property
     def swarm(self) -> SwarmView:

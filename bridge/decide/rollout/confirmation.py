@@ -95,7 +95,7 @@ def _time_when_service_confirms_version(rollout: ServiceRollout, version: Secret
     if service.restart_delay >= RECENT_FAILURE_SECONDS and not service.is_server:
         return inf  # a timer's run may fail at its very end
     # Any shorter life may be about to end as those before it did, which a deploy may have erased.
-    return _oldest_running_task_started_at(rollout, version) + RECENT_FAILURE_SECONDS
+    return rollout.health.up_since([version.id]) + RECENT_FAILURE_SECONDS
 
 
 def _has_version_with_no_change_pending(rollout: ServiceRollout, version: SecretVersion) -> bool:
@@ -108,12 +108,6 @@ def _has_version_with_no_change_pending(rollout: ServiceRollout, version: Secret
     if service.torn or binding.swap or binding.target.create:
         return False
     return version.id in service.secret_ids and not version.is_rolling_to(service.id)
-
-
-def _oldest_running_task_started_at(rollout: ServiceRollout, version: SecretVersion) -> float:
-    """Return when the oldest task that runs the version started; infinity if no task runs it."""
-    running = (task for task in rollout.observed.tasks if task.running and not task.lost)
-    return min((task.seen for task in running if version.id in task.secret_ids), default=inf)
 
 
 def plan_unconfirmed_labels_and_holds(

@@ -19,8 +19,9 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
-from bridge.model.swarm.task_history import CRASH_OUTCOMES, TaskHistory
+from bridge.model.swarm.task_history import TaskHistory
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -32,7 +33,7 @@ class ServiceRollout:
     object, and the plan gets only immutable values.
 
     Attributes:
-        service, observed, context: The inputs. ``assess_service`` sets them, and they never change.
+        service, health, observed, context: The inputs, which ``assess_service`` sets.
         bindings: The service's secrets, by name. Also an input.
         status: Written by ``assess_service``. Its phase is ``UNKNOWN`` until that returns.
             ``track_outage_after_update`` adds ``down_after`` at the end.
@@ -69,6 +70,7 @@ class ServiceRollout:
 
     service: Service
     bindings: Mapping[str, Binding]
+    health: Health
     observed: ServiceObservation
     context: Context
     status: RolloutStatus
@@ -97,7 +99,7 @@ class ServiceRollout:
     @property
     def history(self) -> TaskHistory:
         """The service's task history."""
-        return self.context.swarm.history_of(self.service)
+        return self.health.history
 
     @property
     def is_in_progress(self) -> bool:
@@ -126,19 +128,14 @@ class ServiceRollout:
         sooner than that. For a worker it is therefore enough that no run has failed in that time,
         and no task is missing. Return False if the service's ``verify`` probe has failed.
         """
-        history, now = self.history, self.context.now
         if self.observed.refuted:
             return False
         ids = {task.id for task in tasks}
         if ids.isdisjoint(self.observed.progress.runs.regular):
-            return sum(task.id in ids for task in history.tasks_that_have_stayed_up(now)) >= count
+            return sum(task.id in ids for task in self.health.steady) >= count
         # No task of a worker gets old.
-        has_failed = any(
-            history.tasks_with_outcome(
-                CRASH_OUTCOMES, after=now - history.seconds_to_count_as_staying_up
-            )
-        )
-        return not (has_failed or self.status.lacks_tasks)
+        since = self.context.now - self.history.seconds_to_count_as_staying_up
+        return not (self.health.has_crashed(after=since) or self.status.lacks_tasks)
 
     @property
     def lacks_tasks_while_not_updating(self) -> bool:
@@ -164,7 +161,7 @@ class ServiceRollout:
         is_recent = (
             service.last_write_scaled and context.now < service.written + context.rollout.timeout
         )
-        return is_recent and bool(self.observed.progress.good) and not self.observed.crashing
+        return is_recent and bool(self.observed.progress.good) and not self.health.loop
 
     @property
     def is_treated_as_job(self) -> bool:
@@ -287,13 +284,11 @@ class ServiceRollout:
             b.names_removed_secret for b in self.bindings.values()
         ):
             return True  # no new task can start
-        if not self.observed.crashing:
+        loop = self.health.loop
+        if loop is None:
             return False
-        if hold.reason.family != ReasonFamily.BLOCKED:
-            return True  # it is between two crashes
         # With `start-first`, the old tasks stay up while nodes refuse one new task after another.
-        loop = self.history.failure_loop_to_report(self.context.now)
-        return loop is not None and not loop.latest.failed_to_start
+        return not (hold.reason.family == ReasonFamily.BLOCKED and loop.latest.failed_to_start)
 
     def defer_changes(self, holds: Iterable[Hold]) -> None:
         """Keep the secrets that ``holds`` name out of the next update, and report the holds.

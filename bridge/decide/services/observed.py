@@ -22,7 +22,6 @@ from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification,
 from bridge.model.cycle.memory import TaskWatch
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
-from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.engine_phrases import describe_task_error
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
@@ -40,7 +39,7 @@ class ServiceObservation:
         lacks_only_proof: Whether the bake is over, but the proof is still running.
         awaits: The reason and message for waiting longer than ``rollout.bake``; else None.
         refuted: The message of a failed ``verify`` probe; else empty.
-        crashing: The message of a crash loop; empty without one.
+        crashing: The message for ``Health.loop``; empty without a loop.
         wake: The times at which these values change although Docker sends no event.
     """
 
@@ -81,8 +80,7 @@ def observe_service(
     candidates = candidate_version_ids(service, context.swarm, context.instance)
     tasks = context.swarm.tasks_by_service.get(service.id, ())
     runs = worker_exits_of(service, context)
-    expected = context.swarm.history_of(service).expected
-    progress = progress_of(service, tasks, candidates or service.secret_ids, runs, expected)
+    progress = progress_of(service, tasks, candidates or service.secret_ids, runs)
     if progress.error == clean_exit_message(service) and _may_be_a_worker(service, context):
         progress = replace(progress, error=CLEAN_EXIT_MESSAGE)
     watch = advance_task_observations(
@@ -171,8 +169,7 @@ def _crash_loop_message_and_wake_times(
     Both are empty if the service is not in a crash loop. They serve only the status: if the service
     goes on to fail on a later version, this crash loop does not excuse that version.
     """
-    history = context.swarm.history_of(service)
-    loop = history.failure_loop_to_report(context.now)
+    loop = context.health_of(service).loop
     if loop is None:
         return "", ()
     error = describe_task_error(loop.latest.error)
@@ -183,14 +180,16 @@ def _crash_loop_message_and_wake_times(
             else clean_exit_message(service)
         )
 
-    recovered_at = loop.latest.seen + RECOVERY_PERIOD
-    is_up = sum(task.running for task in history.tasks) >= service.desired_tasks
-    if is_up and context.now >= recovered_at:
+    is_up = (
+        sum(task.running for task in context.swarm.history_of(service).tasks)
+        >= service.desired_tasks
+    )
+    if is_up and context.now >= loop.recovered_at:
         until = timestamp(loop.expires_at)
         message = f"its tasks are up again, but count as failing until {until}"
         message += ". They failed repeatedly"
         return f"{message}, and {error}", (loop.expires_at,)
-    wake = (recovered_at, loop.expires_at) if is_up else (loop.expires_at,)
+    wake = (loop.recovered_at, loop.expires_at) if is_up else (loop.expires_at,)
     return f"its tasks fail again and again, and {error}", wake
 
 

@@ -18,13 +18,11 @@ def should_retry_as_repair(version: SecretVersion, service: Service, context: Co
         return False
     if service.runs_to_completion or not service.desired_tasks:
         return False
-    history = context.swarm.history_of(service)
+    health = context.health_of(service)
     # A rollback that Swarm has paused leaves tasks on the version; those say nothing against it.
-    if any(
-        version.id not in task.secret_ids for task in history.tasks_that_have_stayed_up(context.now)
-    ):
+    if any(version.id not in task.secret_ids for task in health.steady):
         return False
-    return any(history.failing_slots())
+    return health.has_failing_slot
 
 
 def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:

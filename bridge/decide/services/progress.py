@@ -27,7 +27,6 @@ from bridge.model.swarm.task_history import (
     EXIT_OUTCOMES,
     FAILURE_OUTCOMES,
     RECOVERY_PERIOD,
-    ExitExpectation,
     TaskOutcome,
     outcome_of,
 )
@@ -175,7 +174,6 @@ def progress_of(
     tasks: tuple[Task, ...],
     wanted: frozenset[str],
     runs: WorkerExits = NO_WORKER_EXITS,
-    expected: ExitExpectation = ExitExpectation.EXITS,
 ) -> RolloutProgress:
     """Return how a service's tasks compare with the secrets that they should hold."""
     current: list[Task] = []
@@ -198,7 +196,9 @@ def progress_of(
         wanted=wanted,
         good=good,
         failed=frozenset(
-            task.id for task in current if outcome_of(task, expected) in FAILURE_OUTCOMES
+            task.id
+            for task in current
+            if outcome_of(task, is_server=service.is_server) in FAILURE_OUTCOMES
         ),
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),

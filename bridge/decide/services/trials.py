@@ -20,7 +20,7 @@ from bridge.decide.services.workers import run_seconds_needed_for_proof, worker_
 from bridge.model.cycle.memory import TimeOnAliasedVersion
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.task_history import EXIT_OUTCOMES
 from bridge.model.text.times import parse_seconds
 
 _MAX_INTERRUPTIONS = 2
@@ -177,23 +177,16 @@ def _is_rollout_interrupted_repeatedly(
 def tasks_with_unexpected_exits(
     service: Service, version: SecretVersion, context: Context
 ) -> list[Task]:
-    """Return the tasks that exited by themselves on a version, except a worker's normal runs."""
-    exited = tasks_exited_on(service, version, context.swarm)
-    return worker_exits_of(service, context).without_normal_exits(exited)
+    """Return the tasks that exited by themselves on a version since its latest `retry`.
 
-
-def tasks_exited_on(service: Service, version: SecretVersion, swarm: SwarmView) -> list[Task]:
-    """Return a service's tasks that exited by themselves on a version, since its latest `retry`.
-
-    A task is left out if it also had a quarantined version of another secret. Either version may
-    have caused its exit, and a version is blamed only after it was tried alone.
+    A worker's normal runs are left out.
     """
-    exited = swarm.history_of(service).tasks_that_exited_on_version(
-        version.id, parse_seconds(version.failure_cleared_at)
-    )
-    return [task for task in exited if not _had_other_quarantined_version(task, version, swarm)]
-
-
-def _had_other_quarantined_version(task: Task, version: SecretVersion, swarm: SwarmView) -> bool:
-    others = (swarm.version_by_id.get(other) for other in task.secret_ids - {version.id})
-    return any(other and other.quarantined and not other.is_rollout_complete for other in others)
+    swarm, since = context.swarm, parse_seconds(version.failure_cleared_at)
+    history = swarm.history_of(service)
+    exited = []
+    for task in history.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version.id]):
+        # A quarantined version of another secret may be the cause. Only a try alone can tell.
+        others = filter(None, map(swarm.version_by_id.get, task.secret_ids - {version.id}))
+        if not (task.lost or any(v.quarantined and not v.is_rollout_complete for v in others)):
+            exited.append(task)
+    return worker_exits_of(service, context).without_normal_exits(exited)

@@ -16,7 +16,6 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
-from bridge.decide.versions.failing import is_crashing_after_rollout_or_deploy
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.cycle.actions import Annotate
@@ -29,7 +28,7 @@ from bridge.model.stored.marks import (
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS
-from bridge.model.swarm.task_history import CRASH_OUTCOMES, TaskOutcome
+from bridge.model.swarm.task_history import TaskOutcome
 from bridge.model.text.times import parse_seconds, timestamp
 
 DATABASE_START_GRACE = 30.0
@@ -122,10 +121,8 @@ def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: Secre
 def _describe_job_failure(rollout: ServiceRollout, version: SecretVersion) -> str | None:
     """Describe how a job has failed on the version; None if it has succeeded, or still may."""
     history, having = rollout.history, [version.id]
-    if not any(
-        history.tasks_with_outcome(
-            CRASH_OUTCOMES, after=parse_seconds(version.failure_cleared_at), having=having
-        )
+    if not rollout.health.has_crashed(
+        having=having, after=parse_seconds(version.failure_cleared_at)
     ):
         return None
     if any(history.tasks_with_outcome([TaskOutcome.COMPLETED], having=having)):
@@ -152,13 +149,13 @@ def _describe_server_failure(rollout: ServiceRollout, version: SecretVersion) ->
         return VANISHING_TASKS_MESSAGE
     if version.is_rolling_to(service.id):
         return _describe_failure_after_scale_up(rollout, version)
-    if not is_crashing_after_rollout_or_deploy(service, version, context.swarm, context.now):
+    if not rollout.health.crashes_after_rollout_or_deploy(version):
         return None
     # A single crash counts only if Swarm makes no further attempt, or none in time.
     is_retried = (
         any(task.live for task in observed.tasks) and context.now < rollout.update_overdue_at
     )
-    if observed.crashing or not is_retried:
+    if rollout.health.loop or not is_retried:
         return f"the tasks that were deployed with it fail{observed.progress.error_suffix}"
     return None
 
@@ -177,7 +174,7 @@ def _may_crashes_be_due_to_database_startup(
         return False  # the version came with a deploy, not before a scale-up
     history = rollout.history
     due_at = rollout.service.written + DATABASE_START_GRACE
-    if history.has_no_live_task() or any(history.tasks_with_outcome(CRASH_OUTCOMES, after=due_at)):
+    if history.has_no_live_task() or rollout.health.has_crashed(after=due_at):
         return False
     return all(task.created <= due_at for task in history.tasks)
 
@@ -187,11 +184,10 @@ def _describe_failure_after_scale_up(rollout: ServiceRollout, version: SecretVer
 
     Return None while the server may still come up.
     """
-    observed = rollout.observed
-    if not rollout.history.blames_version(version.id, 0.0, rollout.context.now):
+    if not rollout.health.blames_version(version.id, 0.0):
         return None
-    if observed.crashing or rollout.history.has_no_live_task():
-        return f"its first tasks on it fail{observed.progress.error_suffix}"
+    if rollout.health.loop or rollout.history.has_no_live_task():
+        return f"its first tasks on it fail{rollout.observed.progress.error_suffix}"
     return None  # Swarm makes another attempt
 
 

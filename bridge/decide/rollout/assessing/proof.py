@@ -16,7 +16,6 @@ from bridge.decide.rollout.situations.placement import (
     is_untried_for_lack_of_node,
 )
 from bridge.decide.services.trials import can_be_proved_only_via_alias
-from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import has_service_run_version, services_with_untried_files
 from bridge.model.stored.secret_version import SecretVersion
@@ -77,7 +76,7 @@ def partly_proved_version(
             continue
         # The update that takes a server off the alias opens its record again.
         has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
-        if not has_baked or is_crashing_after_rollout(service, newest, context.swarm, context.now):
+        if not has_baked or rollout.health.crashes_after_rollout(newest):
             return None
     if awaits_the_alias or _has_file_that_no_task_has_tried(newest, target, rollouts, context):
         return newest
@@ -142,8 +141,7 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
     A later failure matters because the service may need its former version again. Once the new
     version is marked good, the former one may be revoked.
     """
-    service, context = rollout.service, rollout.context
-    binding = rollout.bindings[version.secret]
+    service, binding = rollout.service, rollout.bindings[version.secret]
     ids = {ref.secret_id for ref in binding.files.references}
     # If a deploy has sent the service back to the alias, its finished rollout still counts.
     is_back_on_alias = binding.on_alias and version.finished_rollout_to(service.id)
@@ -152,4 +150,4 @@ def _has_baked_without_failing(rollout: ServiceRollout, version: SecretVersion) 
     baked = version.finished_rollout_to(service.id) or rollout.baked
     if service.completed and not service.is_job:
         return False  # it may be a server that has stopped
-    return baked and not is_crashing_after_rollout(service, version, context.swarm, context.now)
+    return baked and not rollout.health.crashes_after_rollout(version)

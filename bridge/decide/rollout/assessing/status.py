@@ -69,7 +69,12 @@ def assess_service(
         resting=len(observed.progress.runs.resting),
     )
     rollout = ServiceRollout(
-        service=service, bindings=bindings, observed=observed, context=context, status=status
+        service=service,
+        bindings=bindings,
+        health=context.health_of(service),
+        observed=observed,
+        context=context,
+        status=status,
     )
     rollout.updating = _is_updating(rollout)
     for binding in bindings.values():
@@ -445,7 +450,7 @@ def _why_rollout_has_failed(rollout: ServiceRollout, changes: _Changes) -> str:
 def _describe_unexpected_task_exits(rollout: ServiceRollout) -> str:
     """Describe how the rollout's tasks have died or exited too early; empty if they have not."""
     watch, progress = rollout.observed.watch, rollout.observed.progress
-    if watch.died or (watch.crashed_at and rollout.history.has_swarm_stopped_restarting()):
+    if watch.died or (watch.crashed_at and rollout.health.has_swarm_given_up):
         return progress.error or "a task did not stay up on it"
     if watch.has_unlisted_crash_loop:
         return VANISHING_TASKS_MESSAGE

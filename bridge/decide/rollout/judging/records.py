@@ -40,7 +40,6 @@ from bridge.model.stored.marks import (
 )
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import BLOCKED, ROLL, WAS_UP
 from bridge.model.versions.source import InvalidatedBy
@@ -215,19 +214,18 @@ def _is_already_failing_before_update(
 
     A failure after the update is then no evidence against the version.
     """
-    service, history, context = rollout.service, rollout.history, rollout.context
+    service, health, context = rollout.service, rollout.health, rollout.context
     interrupted = version.open_rollout_record(service.id)
-    if interrupted and interrupted.unhealthy and (rollout.cut_short or history.is_down()):
+    if interrupted and interrupted.unhealthy and (rollout.cut_short or health.is_down):
         return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
-    is_down = history.is_down() and not rollout.status.changes
+    is_down = health.is_down and not rollout.status.changes
     if not (rollout.lacks_tasks_while_not_updating or is_down):
         if version.leased or rollout.status.changes:
             return False
         # all tasks may be up between two crashes
-        loop = history.failure_loop_to_report(context.now)
-        return loop is not None and loop.latest.seen > context.now - RECOVERY_PERIOD
-    if not history.is_task_starting_without_failure():
+        return health.loop is not None and context.now < health.loop.recovered_at
+    if not rollout.history.is_task_starting_without_failure():
         return True
     if rollout.is_scaling_up:
         return False

@@ -84,7 +84,7 @@ def steps_to_restart_if_swarm_gave_up(rollout: ServiceRollout) -> Steps:
 
     Otherwise return no steps.
     """
-    if not rollout.history.has_swarm_stopped_restarting():
+    if not rollout.health.has_swarm_given_up:
         return ()
     inspect, logs, correct, *others = USUAL_STEPS[Reason.SERVICE_UNHEALTHY]
     command = Shell(("docker", "service", "update", "--force", rollout.service.name))
@@ -190,7 +190,7 @@ def _retries_due_during_outage(
         return ()  # a rollback, or a value that it has not had yet, comes first
     if rollout.is_in_progress and not rollout.status.only_rolls_back:
         return ()
-    if not rollout.history.is_failing_slot_awaiting_next_task(now):
+    if not rollout.health.is_between_attempts:
         rollout.wake.append(int(now) + 1)  # no event announces the next failure
         return ()
     # Any of several may be bad, and any of their former values revoked: all, then each alone.
@@ -334,10 +334,9 @@ def hold_rollback_until_another_task_fails(
     by_deploy = binding.on_alias and current.awaits_retry_for_verdict(service.id)
     if not (is_failed_version_retried_before_rollback(rollout, binding) or by_deploy):
         return None
-    now = rollout.context.now
-    if rollout.history.is_failing_slot_awaiting_next_task(now) or rollout.observed.refuted:
+    if rollout.health.is_between_attempts or rollout.observed.refuted:
         return None
-    if rollout.status.lacks_tasks and now >= rollout.update_overdue_at:
+    if rollout.status.lacks_tasks and rollout.context.now >= rollout.update_overdue_at:
         return None
     message = (
         f"the cause may lie elsewhere, so {current.docker_name} is rolled back to"

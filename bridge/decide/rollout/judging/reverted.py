@@ -26,7 +26,6 @@ from bridge.decide.services.unstarted import (
     EXIT_WITHIN_MONITOR_MESSAGE,
     start_error_behind_rollback,
 )
-from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
@@ -170,15 +169,13 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
     An open rollout needs a verdict once its update has been sent. A finished rollout needs one only
     if the version is not yet good, and the service crashed on it after the bake.
     """
-    service, context, version = rollout.service, rollout.context, change.version
     later = (other.record for other in rollout.status.changes if other.secret == change.secret)
     if any(record.back and record.index > change.record.index for record in later):
         return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
-        return change.record.index != service.index
-    return not version.is_rollout_complete and is_crashing_after_rollout(
-        service, version, context.swarm, context.now
-    )
+        return change.record.index != rollout.service.index
+    version = change.version
+    return not version.is_rollout_complete and rollout.health.crashes_after_rollout(version)
 
 
 def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretChange) -> None:

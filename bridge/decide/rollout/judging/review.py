@@ -19,7 +19,6 @@ from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task, UpdateState
-from bridge.model.swarm.task_history import CRASH_OUTCOMES
 from bridge.model.text.times import parse_seconds
 
 
@@ -61,7 +60,7 @@ def _can_verdict_still_change(
     if rollout.service.id in version.quarantines(QuarantineCause.SERVICE):
         return False  # it is revised for this service, and stays set aside for all
     # A quarantine for all services may be the verdict of another one.
-    return any(rollout.history.tasks_with_outcome(CRASH_OUTCOMES, having=[version.id]))
+    return rollout.health.has_crashed(having=[version.id])
 
 
 def _is_good_but_quarantined_for_service_fault(version: SecretVersion, mark: Quarantine) -> bool:
@@ -116,7 +115,7 @@ def _finalise_or_withdraw_verdict(
         may_be_tried
         and context.now - parse_seconds(mark.at) > context.rollout.timeout + RECENT_FAILURE_SECONDS
     )
-    if is_refuted and (rollout.history.is_down() or not is_late):
+    if is_refuted and (rollout.health.is_down or not is_late):
         former = binding.current.docker_name if binding.current else "its former value"
         why = f"{mark.why}. The service fails on {former} too"
         if rollout.observed.progress.error != mark.why:
@@ -133,18 +132,15 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
     changed the service's image or settings since that version failed, because that change may be
     the cause.
     """
-    history = rollout.history
+    health = rollout.health
     if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
         return False
     # A rollback may begin with another slot than the one that Swarm has given up on.
     is_starting = any(task.live and not task.should_stop for task in tasks)
-    if history.is_down() and history.has_swarm_stopped_restarting() and not is_starting:
+    if health.is_down and health.has_swarm_given_up and not is_starting:
         return True  # no later task will ever show it
-    releases = {task.release for task in history.tasks if not task.should_stop}
-    return any(
-        task in tasks and task.release in releases
-        for task in history.tasks_with_outcome(CRASH_OUTCOMES)
-    )
+    releases = {task.release for task in rollout.observed.tasks if not task.should_stop}
+    return any(task in tasks and task.release in releases for task in health.crashes)
 
 
 def _tasks_created_since_version_failed(

@@ -39,7 +39,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import CRASH_OUTCOMES, RECOVERY_PERIOD
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
 
 
@@ -186,12 +186,9 @@ def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChang
     between two crashes.
     """
     for change in changes:
-        baseline, since = (
-            change.record.baseline_ids,
-            parse_seconds(change.record.at) - RECOVERY_PERIOD,
-        )
-        if baseline and any(
-            rollout.history.tasks_with_outcome(CRASH_OUTCOMES, after=since, having=baseline)
+        since = parse_seconds(change.record.at) - RECOVERY_PERIOD
+        if change.baseline_ids and rollout.health.has_crashed(
+            having=change.baseline_ids, after=since
         ):
             return True
     return False

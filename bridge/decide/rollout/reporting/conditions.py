@@ -23,7 +23,6 @@ from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.situations.restarts import time_when_hidden_crash_loop_is_over
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.adoption import advice_for_adoption_quarantine
-from bridge.decide.versions.failing import is_crashing_after_rollout
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -37,7 +36,6 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
-from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.engine_phrases import describe_task_error
 
@@ -114,14 +112,13 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     no rollback target. The `status` command needs it too, because only the leading bridge has
     watched the tasks die.
     """
-    service, now = rollout.service, rollout.context.now
+    service, loop = rollout.service, rollout.health.loop
     if service.torn or service.update_would_rerun:
         return
-    if not rollout.observed.crashing:
+    if loop is None:
         _report_suspected_crash_loop(rollout)
         return
-    loop = rollout.history.failure_loop_to_report(now)
-    if loop is None or loop.latest.failed_to_start:
+    if loop.latest.failed_to_start:
         return  # a task that never started blocks the rollout instead
     if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
         return  # a verdict says more, and `wait` ends with the first failure that it sees
@@ -131,10 +128,9 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
         if outlook_of(rollout, name) != RolloutOutlook.STUCK
     ]
     if names and not rollout.status.lacks_tasks:
-        recovered_at = loop.latest.seen + RECOVERY_PERIOD
-        if recovered_at <= now:
+        if loop.recovered_at <= rollout.context.now:
             return
-        rollout.wake.append(recovered_at)
+        rollout.wake.append(loop.recovered_at)
     reason, message = Reason.SERVICE_UNHEALTHY, rollout.observed.crashing
     for name in names:
         rollout.report(name, State.DEGRADED, reason, message, rank=Rank.KEEPS_CRASHING)
@@ -143,7 +139,7 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
 def _report_suspected_crash_loop(rollout: ServiceRollout) -> None:
     if rollout.status.changes:
         return  # the verdict on its rollout says more
-    if loop := rollout.history.suspected_crash_loop(rollout.context.now):
+    if loop := rollout.health.suspected_loop:
         rollout.wake.append(loop.expires_at)
         message = "a task has crashed soon after Swarm started it"
     elif expires_at := time_when_hidden_crash_loop_is_over(rollout):
@@ -167,7 +163,7 @@ def report_swarm_gave_up(rollout: ServiceRollout) -> None:
     if rollout.status.phase != Phase.PROGRESSING or rollout.service.update != UpdateState.COMPLETED:
         return
     progress = rollout.observed.progress
-    if progress.good and rollout.history.has_swarm_stopped_restarting():
+    if progress.good and rollout.health.has_swarm_given_up:
         _report_unhealthy(rollout, progress.text_with_error)
 
 
@@ -181,8 +177,8 @@ def report_service_down(rollout: ServiceRollout) -> None:
 
 def _lacks_only_tasks_of_down_nodes(rollout: ServiceRollout) -> bool:
     """Return whether all missing tasks were on nodes that went down, and are being replaced."""
-    observed, context = rollout.observed, rollout.context
-    if not rollout.lacks_tasks_while_not_updating or observed.crashing:
+    context = rollout.context
+    if not rollout.lacks_tasks_while_not_updating or rollout.health.loop:
         return False
     since = context.now - context.rollout.timeout
     return rollout.history.is_replacing_lost_tasks(since)
@@ -295,12 +291,11 @@ def _message_suffix_if_version_unproven(rollout: ServiceRollout, version: Secret
 
     Return an empty string if the version is good, or if the service has not crashed on it.
     """
-    service, context = rollout.service, rollout.context
     if version.is_rollout_complete:
         return ""
-    if service.is_job and rollout.history.latest_crashed_run() and not version.leased:
+    if rollout.service.is_job and rollout.history.latest_crashed_run() and not version.leased:
         return f"; no run has worked on {version.docker_name}"
-    if is_crashing_after_rollout(service, version, context.swarm, context.now):
+    if rollout.health.crashes_after_rollout(version):
         return f"; {version.docker_name} is not good until the service recovers"
     return ""
 

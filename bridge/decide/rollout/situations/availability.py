@@ -11,7 +11,7 @@ Swarm shows no failure, nor whether a replaced task had ever come up. So the lea
     down       up         a task has run for ``RECOVERY_PERIOD``
 
 That a start is late is only a guess, so this state is only reported. Rules that act ask
-``TaskHistory.is_down``.
+``Health.is_down``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.outages import PeriodWithoutTask, ServiceUpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from bridge.model.swarm.task_history import FAILURE_OUTCOMES, RECOVERY_PERIOD, TaskOutcome
+from bridge.model.swarm.task_history import RECOVERY_PERIOD, TaskOutcome
 from bridge.model.versions.labels import NO_TASK, WAS_UP
 
 _START_TOLERANCE = 50.0
@@ -45,13 +45,14 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     stored = versions_with_label_about_service(rollout, NO_TASK)
     if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
         return None, []
-    running = [task.seen for task in rollout.observed.tasks if task.running and not task.lost]
-    gap = _current_period_without_task(
-        rollout, _stored_period_without_task(rollout, stored), min(running, default=None)
-    )
+
+    gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
+    gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
+    gap = _current_period_without_task(rollout, gap)
+
     # During a repair, an old task may only be between two crashes.
     is_repair = any(change.was_unhealthy for change in rollout.status.changes)
-    has_task_again = bool(rollout.observed.progress.good if is_repair else running)
+    has_task_again = bool(rollout.observed.progress.good if is_repair else rollout.health.running)
     down_since = gap.since if gap and gap.is_down and not has_task_again else None
     if down_since is not None and (due := _deadline_of_start_after_recovery(rollout, down_since)):
         rollout.wake.append(due)
@@ -67,9 +68,7 @@ def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float
     """
     labels = versions_with_label_about_service(rollout, WAS_UP)
     up_at = max((ServiceUpBeforeUpdate.read(text).at for _, text in labels), default=down_since)
-    if up_at <= down_since or not rollout.is_in_progress:
-        return None
-    if any(rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=up_at)):
+    if up_at <= down_since or up_at < rollout.health.last_failure_at or not rollout.is_in_progress:
         return None
     due = task_start_deadline(rollout, up_at)
     return due if rollout.context.now < due else None
@@ -111,12 +110,11 @@ def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
 
 
 def _current_period_without_task(
-    rollout: ServiceRollout, gap: PeriodWithoutTask | None, runs_since: float | None
+    rollout: ServiceRollout, gap: PeriodWithoutTask | None
 ) -> PeriodWithoutTask | None:
     """Return the service's present period without a running task; None if the service is up.
 
-    ``gap`` is the period that was stored earlier, if any. ``runs_since`` is when the oldest running
-    task started, or None if no task runs.
+    ``gap`` is the period that was stored earlier, if any.
 
     The period is marked as down once a task has failed, or the start takes too long. It then goes
     on until a task has run for ``RECOVERY_PERIOD``.
@@ -124,14 +122,17 @@ def _current_period_without_task(
     service, now = rollout.service, rollout.context.now
     if service.runs_to_completion or not service.desired_tasks or rollout.status.resting:
         return None  # it needs no running task
-    if runs_since is not None:
-        if gap and gap.is_down and now < runs_since + RECOVERY_PERIOD:
-            rollout.wake.append(runs_since + RECOVERY_PERIOD)
+    if gap and _was_service_up_after(rollout, gap.since):
+        gap = None  # it ended while no bridge was running
+    if rollout.health.running:
+        recovered_at = rollout.health.up_since() + RECOVERY_PERIOD
+        if gap and gap.is_down and now < recovered_at:
+            rollout.wake.append(recovered_at)
             return gap
         return None
     gap = gap or _new_period_without_task(rollout)
     due = task_start_deadline(rollout, gap.since)
-    if gap.is_down or rollout.history.is_down() or now >= due:
+    if gap.is_down or rollout.health.is_down or now >= due:
         return PeriodWithoutTask(gap.since, is_down=True)
     rollout.wake += (gap.since + _MIN_GAP_TO_RECORD, due)
     return gap
@@ -151,22 +152,10 @@ def _new_period_without_task(rollout: ServiceRollout) -> PeriodWithoutTask:
     since = int(max(times) or now)
     if now >= since + 2 * _MIN_GAP_TO_RECORD:
         # The label is overdue, as after an upgrade, so its absence does not show a recovery.
-        failed_at = max((task.seen for task in rollout.history.recent_failures(now)), default=None)
-        if failed_at is not None and not _was_service_up_after(rollout, failed_at):
+        failed_at = rollout.health.last_failure_at
+        if rollout.health.recent_failures and not _was_service_up_after(rollout, failed_at):
             return PeriodWithoutTask(int(failed_at), is_down=True)
     return PeriodWithoutTask(since, is_down=False)
-
-
-def _stored_period_without_task(
-    rollout: ServiceRollout, stored: _Labels
-) -> PeriodWithoutTask | None:
-    """Return the latest period without a running task that the labels in ``stored`` record.
-
-    Return None if there is none, or if it ended while no bridge was running.
-    """
-    gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
-    gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
-    return None if gap is None or _was_service_up_after(rollout, gap.since) else gap
 
 
 def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:

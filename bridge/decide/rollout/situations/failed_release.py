@@ -75,8 +75,7 @@ def _would_a_task_survive_failed_update(rollout: ServiceRollout, release: Failed
     There must be more working tasks than missing ones. There must also be more working tasks than
     ``update_config.parallelism``, the number that Swarm replaces at once.
     """
-    steady = rollout.history.tasks_that_have_stayed_up(rollout.context.now)
-    working = len({task.slot_key for task in (*release.former, *steady)})
+    working = len({task.slot_key for task in (*release.former, *rollout.health.steady)})
     lost = rollout.service.desired_tasks - working
     return working > lost and 0 < rollout.service.parallelism < working
 

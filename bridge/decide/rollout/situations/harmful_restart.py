@@ -89,9 +89,9 @@ def _tasks_at_stake(rollout: ServiceRollout) -> list[Task]:
     beside the task of a `start-first` update. It no longer counts once such tasks keep crashing.
     """
     tasks = []
-    for task in rollout.context.swarm.tasks_by_service.get(rollout.service.id, ()):
+    for task in rollout.observed.tasks:
         has_process = task.state in ("starting", "running")
-        is_due = not (task.should_stop or task.unplaced or rollout.observed.crashing)
+        is_due = not (task.should_stop or task.unplaced or rollout.health.loop)
         if (has_process or is_due) and not task.lost:
             tasks.append(task)
     return tasks

@@ -94,7 +94,7 @@ def _hold_during_first_run(rollout: ServiceRollout, binding: Binding) -> Hold | 
     failure belong to the same run, but between two of them an update interrupts nothing.
     """
     service, context = rollout.service, rollout.context
-    if not _may_be_a_job(service) or rollout.status.changes or rollout.history.is_down():
+    if not _may_be_a_job(service) or rollout.status.changes or rollout.health.is_down:
         return None
     if not binding.files.references or is_exempt_from(Gate.FIRST_RUN, binding):
         return None  # it may not work without this change

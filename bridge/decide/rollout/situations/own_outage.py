@@ -25,7 +25,6 @@ from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.stored.outages import ServiceUpBeforeUpdate
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.task_history import FAILURE_OUTCOMES
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import WAS_UP
 
@@ -50,7 +49,7 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
     service = rollout.service
     if service.runs_to_completion or not service.desired_tasks:
         return {}
-    if _are_all_desired_tasks_up(rollout) and not rollout.observed.crashing:
+    if _are_all_desired_tasks_up(rollout) and not rollout.health.loop:
         start = measured_start_seconds(service, rollout.context)
         return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
@@ -80,7 +79,7 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
             rollout.status = replace(rollout.status, down_after=secrets)
             _copy_was_up_label_to_current_credentials(rollout, labelled, since)
-    elif not (rollout.ready or rollout.is_in_progress or rollout.observed.crashing):
+    elif not (rollout.ready or rollout.is_in_progress or rollout.health.loop):
         _drop_was_up_labels_after_recovery(rollout, labelled, since)
 
 
@@ -92,7 +91,7 @@ def _is_down_since_update(
     if rollout.context.now >= task_start_deadline(rollout, updated_at):
         return True
     # The start gets its time if the service had only just come back, or has lost an old task.
-    failures = rollout.history.tasks_with_outcome(FAILURE_OUTCOMES)
+    failures = rollout.health.failures
     return down_since >= updated_at and not any(task.created < updated_at for task in failures)
 
 
@@ -136,23 +135,7 @@ def _drop_was_up_labels_after_recovery(
 
 
 def _are_all_desired_tasks_up(rollout: ServiceRollout) -> bool:
-    """Return whether all desired tasks are running, on whichever version.
-
-    A task that replaces a failed one counts only once it has stayed up, since it may be about to
-    crash too.
-    """
-    since = rollout.context.now - rollout.history.seconds_to_count_as_staying_up
-    up = rollout.status.resting
-    for slot in rollout.history.slots:
-        for task in slot.tasks:
-            if not task.running or task.lost:
-                continue
-            failures = slot.tasks_with_outcome(FAILURE_OUTCOMES, having=task.secret_ids)
-            is_restart = any(failed.created < task.created for failed in failures)
-            if task.seen <= since or not is_restart:
-                up += 1
-                break
-    return up >= rollout.service.desired_tasks
+    return rollout.health.slots_up + rollout.status.resting >= rollout.service.desired_tasks
 
 
 def _are_tasks_missing_due_to_failure(
@@ -163,8 +146,8 @@ def _are_tasks_missing_due_to_failure(
         return True
     # A task from before the update may be stopped or fail for a cause of its own.
     version_ids = {version.id for version in labelled}
-    for task in rollout.history.tasks_with_outcome(FAILURE_OUTCOMES, after=since):
-        if task.created >= since or task.secret_ids & version_ids:
+    for task in rollout.health.failures:
+        if task.seen > since and (task.created >= since or task.secret_ids & version_ids):
             return True
     if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True

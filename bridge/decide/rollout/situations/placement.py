@@ -133,7 +133,7 @@ def _report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
     service = rollout.service
     if not rollout.status.lacks_tasks or rollout.status.changes:
         return
-    if service.runs_to_completion or rollout.observed.crashing:
+    if service.runs_to_completion or rollout.health.loop:
         return
     no_node = rollout.context.swarm.why_unschedulable(service)
     if no_node is None or not no_node.unplaced:

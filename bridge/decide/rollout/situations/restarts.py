@@ -32,10 +32,11 @@ def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None
     Two restarts in one slot count as a loop. The history no longer shows the earlier restart, so
     its time is read from a label. Return None if there is no such loop.
     """
-    if not any(rollout.history.restarts_of_forgotten_tasks(rollout.context.now)):
+    version = _version_to_label(rollout)
+    if version is None:
         return None
     expiries = []
-    for times in _stored_and_new_restarts(rollout).values():
+    for times in _with_new_restarts(_stored_restarts(rollout, version), rollout).values():
         for earlier, later in pairwise(times):
             # The loop is over once its next restart is long overdue.
             quiet = max(RECOVERY_PERIOD, _QUIET_INTERVALS * (later - earlier))
@@ -46,33 +47,28 @@ def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None
 def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
     """Yield label writes that record task restarts which Swarm's task history is too short for."""
     for rollout in rollouts:
-        service = rollout.service
-        if service.torn or not any(
-            rollout.history.restarts_of_forgotten_tasks(rollout.context.now)
-        ):
+        service, version = rollout.service, _version_to_label(rollout)
+        if version is None or service.torn:
             continue
-        labelled_version, restarts = (
-            _version_to_store_labels_on(rollout),
-            _stored_and_new_restarts(rollout),
-        )
-        if labelled_version and restarts and restarts != _stored_restarts(rollout):
+        stored = _stored_restarts(rollout, version)
+        restarts = _with_new_restarts(stored, rollout)
+        if restarts != stored:
             why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
             put = {RESTARTS + service.id: write_restarts(restarts)}
-            yield Annotate.for_version(labelled_version, reason=Reason.SUPERSEDED, why=why, put=put)
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
-def _version_to_store_labels_on(rollout: ServiceRollout) -> SecretVersion | None:
+def _version_to_label(rollout: ServiceRollout) -> SecretVersion | None:
+    """Return the version that stores a server's restarts; None without an unexplained restart."""
+    if not (rollout.health.unexplained_restarts and rollout.service.is_server):
+        return None
     return min(rollout.versions, key=lambda version: version.secret, default=None)
 
 
-def _stored_restarts(rollout: ServiceRollout) -> Restarts:
+def _stored_restarts(rollout: ServiceRollout, version: SecretVersion) -> Restarts:
     """Return the service's recent restarts since its latest update, as stored in a label."""
-    service, context, labelled_version = (
-        rollout.service,
-        rollout.context,
-        _version_to_store_labels_on(rollout),
-    )
-    labels = context.swarm.secret_by_id[labelled_version.id].labels if labelled_version else {}
+    service, context = rollout.service, rollout.context
+    labels = context.swarm.secret_by_id[version.id].labels
     since = max(service.update_started, context.now - RECENT_FAILURE_SECONDS)
     restarts = {}
     for slot, times in read_restarts(labels.get(RESTARTS + service.id, "{}")).items():
@@ -81,12 +77,10 @@ def _stored_restarts(rollout: ServiceRollout) -> Restarts:
     return restarts
 
 
-def _stored_and_new_restarts(rollout: ServiceRollout) -> Restarts:
+def _with_new_restarts(stored: Restarts, rollout: ServiceRollout) -> Restarts:
     """Return the last two restart times of each slot, from the label and the present tasks."""
-    if not rollout.service.is_server:
-        return {}
-    restarts = dict(_stored_restarts(rollout))
-    for task in rollout.history.restarts_of_forgotten_tasks(rollout.context.now):
+    restarts = dict(stored)
+    for task in rollout.health.unexplained_restarts:
         slot = str(task.slot or task.node)
         if slot in restarts or len(restarts) < _MAX_TRACKED_SLOTS:
             restarts[slot] = tuple(sorted({*restarts.get(slot, ()), task.created})[-2:])

@@ -8,6 +8,7 @@ import pytest
 
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.swarm.finished_tasks import with_finish_times_corrected
+from bridge.model.swarm.health import health_from
 from bridge.model.swarm.service import UpdateState
 from bridge.model.swarm.task_history import TaskHistory, TaskOutcome, outcome_of
 from tests.support.builders import NOW, service_of, task_of
@@ -22,6 +23,10 @@ def ended(ago, **how):
     times = {"created": NOW - ago - 5, "seen": NOW - ago, "written": NOW - ago}
     fields = {"slot": 1, "desired_state": "shutdown", **times, **how}
     return task_of(API, "db_v2", number=int(ago), **fields)
+
+
+def health_of(service, tasks):
+    return health_from(TaskHistory.of(service, tasks), NOW)
 
 
 def running(ago):
@@ -91,10 +96,10 @@ HISTORIES = {
 def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
     kind, tasks, unhealthy, must_stay_up, blamed = HISTORIES[case]
     service = replace(API, counts_as=kind)
-    history = TaskHistory.of(service, with_finish_times_corrected([*tasks, running(5)]))
-    assert bool(history.failure_loop_to_report(NOW)) == unhealthy
-    assert any(history.failures_delaying_success("id-db_v2", NOW)) == must_stay_up
-    assert history.blames_version("id-db_v2", 0.0, NOW) == blamed
+    health = health_of(service, with_finish_times_corrected([*tasks, running(5)]))
+    assert bool(health.loop) == unhealthy
+    assert any(health.repeated_failures) == must_stay_up
+    assert health.blames_version("id-db_v2", 0.0) == blamed
 
 
 @pytest.mark.parametrize(
@@ -110,8 +115,8 @@ def test_only_crashes_blame_but_any_failure_leaves_a_doubt(case):
     ids=["label after", "label before", "scaled", "scaled after", "updated", "created"],
 )
 def test_a_write_that_restarts_no_task_explains_none(write, is_explained):
-    history = TaskHistory.of(replace(API, **write), [running(30)])
-    assert any(history.tasks_that_may_hide_crashes(NOW)) != is_explained
+    health = health_of(replace(API, **write), [running(30)])
+    assert any(health.may_hide_crashes) != is_explained
 
 
 @pytest.mark.parametrize("update", [UpdateState.ROLLBACK_STARTED, UpdateState.COMPLETED])
@@ -119,7 +124,7 @@ def test_a_write_that_restarts_no_task_explains_none(write, is_explained):
 def test_an_update_may_have_displaced_the_crashes_before_a_single_one(update, oldest, is_explained):
     service = replace(API, update=update, written=NOW - 3)
     tasks = [ended(oldest, state="shutdown"), ended(4, **CRASH), running(2)]
-    assert any(TaskHistory.of(service, tasks).tasks_that_may_hide_crashes(NOW)) != is_explained
+    assert any(health_of(service, tasks).may_hide_crashes) != is_explained
 
 
 @pytest.mark.parametrize(
@@ -133,15 +138,15 @@ def test_an_update_may_have_displaced_the_crashes_before_a_single_one(update, ol
 )
 def test_a_task_that_outlasts_its_successors_does_not_show_how_they_ended(old, since):
     tasks = [ended(1, created=NOW - 3600, **old), *since, running(2)]
-    assert list(TaskHistory.of(API, tasks).tasks_that_may_hide_crashes(NOW)) == [running(2)]
+    assert list(health_of(API, tasks).may_hide_crashes) == [running(2)]
 
 
 def test_the_loss_of_two_nodes_explains_the_tasks_that_replace_theirs():
     first = ended(40, created=NOW - 3600, **STRANDED)
     second = ended(2, created=NOW - 40, **STRANDED)
-    history = TaskHistory.of(API, [first, second, running(2)])
-    assert not any(history.tasks_that_may_hide_crashes(NOW))
-    assert not any(history.restarts_of_forgotten_tasks(NOW))
+    health = health_of(API, [first, second, running(2)])
+    assert not any(health.may_hide_crashes)
+    assert not any(health.unexplained_restarts)
 
 
 def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
@@ -175,4 +180,4 @@ def test_crashes_before_an_update_are_no_loop_once_a_write_has_cleared_its_time(
     between = replace(ended(100, state="shutdown"), secret_ids=frozenset({"id-db_v1"}))
     tasks = [ended(210, **CRASH), ended(200, **CRASH), between, running(90)]
     service = replace(API, update=None, update_started=0.0)
-    assert TaskHistory.of(service, tasks).failure_loop_to_report(NOW) is None
+    assert health_of(service, tasks).loop is None

@@ -11,7 +11,6 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.swarm.service import UpdateState
-from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import WAS_UP
 from tests.support.builders import (
@@ -79,7 +78,7 @@ def test_a_starting_task_is_no_outage_though_swarm_reports_completion():
 
 
 def test_a_due_try_looks_for_its_moment_every_second(monkeypatch):
-    monkeypatch.setattr(TaskHistory, "is_failing_slot_awaiting_next_task", lambda *_: False)
+    monkeypatch.setattr("bridge.model.swarm.health._is_between_attempts", lambda *_: False)
     shop = OneService()
     shop.swarm.rejected |= {"db1", "db2"}
     shop.vault.write("db", "db2")
