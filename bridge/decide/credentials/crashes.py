@@ -17,14 +17,15 @@ Further tries depend on `db_v4`:
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import GenerationStage, generation_of
 from bridge.decide.credentials.usable import may_update_explain_failure
-from bridge.decide.versions.failing import is_crashing_after_rollout_or_deploy
-from bridge.decide.versions.use import has_repeated_task_failures, recent_failures_on
+from bridge.decide.versions.use import recent_failures_on, repeatedly_failing_tasks
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind, kind_unknown_until
-from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.view import SwarmView
 
 MAX_REISSUES_FOR_CRASHES = 3
@@ -50,7 +51,7 @@ def services_crashing_on_good_credential(version: SecretVersion, context: Contex
             continue  # the verdict on that update comes first
         if _awaits_replacement_of_lost_credential(service, context):
             continue  # that explains the crashes, and a needless successor would restart others
-        if is_crashing_after_rollout_or_deploy(service, version, swarm, now):
+        if context.health_of(service).crashes_after_rollout_or_deploy(version):
             crashing.append(service)
     return crashing
 
@@ -112,9 +113,11 @@ def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
     services = services_crashing_on_good_credential(version, context)
     if not services:
         return 0
-    histories = map(context.swarm.history_of, services)
-    if any(history.crashed_after_long_run(version.id) for history in histories):
-        return 1  # the earlier crashes were cured, and these are new ones
+    for service in services:
+        for task in context.health_of(service).failures:
+            has_run_long = 0 < task.created <= task.seen - RECENT_FAILURE_SECONDS
+            if has_run_long and version.id in task.secret_ids:
+                return 1  # the earlier crashes were cured, and these are new ones
     return 1 + (version.leased.crashes if version.leased else 0)
 
 
@@ -128,12 +131,23 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
         return False
     swarm = context.swarm
     for version in swarm.versions_of(context.instance, failed.secret):
-        if has_repeated_task_failures(version, swarm, context.now):
+        if any(repeatedly_failing_tasks(version, swarm, context.now)):
             return True  # also while the rollback to it is open
-        services = swarm.services_by_secret.get(version.id, ())
-        if any(
-            is_crashing_after_rollout_or_deploy(service, version, swarm, context.now)
-            for service in services
-        ):
+        users = swarm.health_of_users(version.id, context.now)
+        if any(health.crashes_after_rollout_or_deploy(version) for health in users):
             return True
     return False
+
+
+def is_stalled_by_crashes(
+    version: SecretVersion, former: Iterable[SecretVersion], swarm: SwarmView, now: float
+) -> bool:
+    """Return whether crashing services are all that keeps a version from becoming good.
+
+    Args:
+        former: The secret's older versions.
+    """
+    if any(v.id in swarm.used_secret_ids or v.id in swarm.rollback_target_ids for v in former):
+        return False  # some services are still moving, or may be rolled back
+    users = swarm.health_of_users(version.id, now)
+    return any(health.crashes_after_rollout_or_deploy(version) for health in users)

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.certificate_chains import has_outdated_ca_chain
-from bridge.decide.credentials.crashes import why_crashes_call_for_reissue
+from bridge.decide.credentials.crashes import is_stalled_by_crashes, why_crashes_call_for_reissue
 from bridge.decide.credentials.orphaned_users import is_revocation_awaiting_role_fix
 from bridge.decide.credentials.shared_user import are_leases_of_one_user
 from bridge.decide.credentials.stage import Generation, forced_rotation_time, generation_of
@@ -28,7 +28,6 @@ from bridge.decide.credentials.usable import (
     usable_generations,
 )
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
-from bridge.decide.versions.failing import is_stalled_by_crashes
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.window import Window, next_window_opening

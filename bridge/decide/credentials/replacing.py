@@ -17,7 +17,7 @@ from typing import Literal
 
 from bridge.decide.context import Context
 from bridge.decide.credentials import losses
-from bridge.decide.credentials.crashes import crashes_persist_after_reissue
+from bridge.decide.credentials.crashes import crashes_persist_after_reissue, is_stalled_by_crashes
 from bridge.decide.credentials.due import (
     RotationSchedule,
     hold_for_last_working_role,
@@ -46,7 +46,6 @@ from bridge.decide.credentials.usable import (
 )
 from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.versions.approvals import may_issue_outside_windows
-from bridge.decide.versions.failing import is_stalled_by_crashes
 from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (

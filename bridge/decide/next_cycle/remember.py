@@ -249,10 +249,7 @@ def _task_observations(context: Context) -> Mapping[str, TaskWatch]:
         before = context.memory.watches.get(service.id)
         if trial:
             tasks = context.swarm.tasks_by_service.get(service.id, ())
-            expected = context.swarm.history_of(service).expected
-            progress = progress_of(
-                service, tasks, trial, worker_exits_of(service, context), expected
-            )
+            progress = progress_of(service, tasks, trial, worker_exits_of(service, context))
             watches[service.id] = advance_task_observations(
                 service, progress, before, context.now, settings=context.rollout
             )

@@ -79,6 +79,6 @@ def _has_finished_update_to(version: SecretVersion, rollout: ServiceRollout) -> 
     service, status = rollout.service, rollout.status
     if status.phase not in (Phase.PROGRESSING, Phase.BAKING) or service.is_job:
         return False
-    if version.is_quarantined_for(service.id) or rollout.history.is_down():
+    if version.is_quarantined_for(service.id) or rollout.health.is_down:
         return False
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)

@@ -151,7 +151,7 @@ def _does_next_update_mend_a_fault(rollout: ServiceRollout) -> bool:
     that rolls back, mends a broken spec, retries a version that may end an outage, or replaces an
     invalid credential. A leaked credential still works, so a wrong successor would do the harm.
     """
-    if rollout.history.fails_in_every_slot(rollout.context.now):
+    if rollout.health.fails_in_every_slot:
         return True
     return any(
         b.is_rollback or b.damage or b.may_end_outage or b.has_invalid_credential
@@ -222,7 +222,7 @@ def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context)
         if not (is_replacing_tasks or unwritten_failure or rollout.service.id in unanswered):
             continue
         # An ordinary rollout that takes a service down keeps counting until it has a verdict.
-        if not (_is_running_update_a_repair(rollout) and rollout.history.is_down()):
+        if not (_is_running_update_a_repair(rollout) and rollout.health.is_down):
             in_flight.add(rollout.service.id)
     return in_flight
 
@@ -341,7 +341,7 @@ def _has_no_working_task(rollout: ServiceRollout) -> bool:
     between two runs is not down. This weak evidence is enough here, because the answer only affects
     the order of updates, and neither confirms nor blames a version.
     """
-    if rollout.history.is_down():
+    if rollout.health.is_down:
         return True
     tasks = rollout.observed.tasks
     if any(task.running and not task.lost for task in tasks) or rollout.status.resting:

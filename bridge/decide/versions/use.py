@@ -44,7 +44,7 @@ def freed_fields(
             value.
     """
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
-    if has_hand_made or is_unconfirmed or has_recent_failures(newest, swarm, now):
+    if has_hand_made or is_unconfirmed or any(recent_failures_on(newest, swarm, now)):
         return {}  # the newest may yet turn out to be bad
     needed = version_ids_with_same_value(newest, older)
     if newest.quarantined:
@@ -127,35 +127,25 @@ def _is_any_used_between(version: SecretVersion, start: str, end: str, swarm: Sw
     )
 
 
-def has_recent_failures(newest: SecretVersion, swarm: SwarmView, now: float) -> bool:
-    """Return whether tasks failed on a version recently, so that a rollback may be needed."""
-    return any(recent_failures_on(newest, swarm, now))
-
-
 def recent_failures_on(version: SecretVersion, swarm: SwarmView, now: float) -> Iterator[Task]:
     """Yield the tasks that failed within ``RECENT_FAILURE_SECONDS``, perhaps due to a version."""
-    for history in swarm.task_histories_using_secret(version.id):
-        for task in history.recent_failures(now):
+    for health in swarm.health_of_users(version.id, now):
+        for task in health.recent_failures:
             if _may_have_caused_task_failure(version, task, swarm, now):
                 yield task
-
-
-def has_repeated_task_failures(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
-    """Return whether a replica fails repeatedly on a version, even if its task is up just now."""
-    return any(repeatedly_failing_tasks(version, swarm, now))
 
 
 def repeatedly_failing_tasks(
     version: SecretVersion, swarm: SwarmView, now: float
 ) -> Iterator[Task]:
     """Yield the tasks that have just failed on a version, if their replica keeps failing."""
-    for history in swarm.task_histories_using_secret(version.id):
-        yield from history.failures_delaying_success(version.id, now)
+    for health in swarm.health_of_users(version.id, now):
+        yield from (task for task in health.repeated_failures if version.id in task.secret_ids)
 
 
 def may_be_in_crash_loop(version: SecretVersion, swarm: SwarmView, now: float) -> bool:
     """Return whether tasks crash on a version, or Swarm's task history is too short to tell."""
-    return has_repeated_task_failures(version, swarm, now) or any(
+    return any(repeatedly_failing_tasks(version, swarm, now)) or any(
         tasks_that_may_hide_crashes_on(version, swarm, now)
     )
 
@@ -168,8 +158,8 @@ def tasks_that_may_hide_crashes_on(
     Swarm keeps only a few finished tasks. It may have dropped the crashed ones, so that a crash
     loop does not show in the task history.
     """
-    for history in swarm.task_histories_using_secret(version.id):
-        yield from history.tasks_that_may_hide_crashes(now)
+    for health in swarm.health_of_users(version.id, now):
+        yield from health.may_hide_crashes
 
 
 def _may_have_caused_task_failure(

@@ -34,6 +34,7 @@ from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_reads import VaultRead
 from bridge.model.stored.vault_requests import RequestLog
+from bridge.model.swarm.health import Health, health_from
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.placement import Unschedulable, why_unschedulable
 from bridge.model.swarm.service import Service, Task
@@ -375,6 +376,18 @@ class SwarmView:
     def _histories(self) -> dict[str, TaskHistory]:
         return {}
 
+    def health_of(self, service: Service, now: float) -> Health:
+        """Return the health of a service, which is derived once for each cycle."""
+        health = self._health.get(service.id)
+        if health is None or health.now != now or health.history.service is not service:
+            health = health_from(self.history_of(service), now)
+            self._health[service.id] = health
+        return health
+
+    @cached_property
+    def _health(self) -> dict[str, Health]:
+        return {}
+
     def why_unschedulable(self, service: Service) -> Unschedulable | None:
         """Return why an update of a service cannot be scheduled; None unless that is certain."""
         return why_unschedulable(service, self.tasks_by_service.get(service.id, ()), self.all_nodes)
@@ -410,9 +423,9 @@ class SwarmView:
                 return True
         return False
 
-    def task_histories_using_secret(self, secret_id: str) -> Iterator[TaskHistory]:
-        """Yield the task history of each service whose Spec refers to a Docker secret."""
-        return map(self.history_of, self.services_by_secret.get(secret_id, ()))
+    def health_of_users(self, secret_id: str, now: float) -> Iterator[Health]:
+        """Yield the health of each service whose Spec refers to a Docker secret."""
+        return (self.health_of(user, now) for user in self.services_by_secret.get(secret_id, ()))
 
     @cached_property
     def own_task(self) -> Task | None:

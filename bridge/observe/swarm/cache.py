@@ -329,7 +329,7 @@ def _services_failing_on_former_versions(view: SwarmView, instance: str) -> set[
         ):
             continue
         for service in view.services_by_secret.get(version.id, ()):
-            if any(view.history_of(service).recent_failures(view.as_of)):
+            if view.health_of(service, view.as_of).recent_failures:
                 ids.add(service.id)
     return ids
 

@@ -195,9 +195,7 @@ def _rollout_progress(
 ) -> RollProgress:
     targets = frozenset(version.id for version in begun)
     service_tasks = swarm.tasks_by_service.get(service.id, ())
-    tasks = progress_of(
-        service, service_tasks, targets, expected=swarm.history_of(service).expected
-    )
+    tasks = progress_of(service, service_tasks, targets)
     moves = [
         VersionHistory(m).describe_rollout(service.id, swarm.versions_of(m.instance, m.secret))
         for m in begun

@@ -164,7 +164,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
         return False
     if binding.alone:
         return False  # all others wait for this try, and the switch waits for them
-    if any(rollout.history.failing_slots()):
+    if rollout.health.has_failing_slot:
         return False  # the former value may be revoked
     if wanted == aliases.due:
         return not aliases.lacking

@@ -12,7 +12,7 @@ from bridge.decide.rollout.admitting.case import (
     exceeds_max_services,
 )
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.binding.damage import SpecDamage, are_tasks_failing_repeatedly
+from bridge.decide.rollout.binding.damage import SpecDamage
 from bridge.decide.rollout.binding.restored_files import steps_when_deploys_remove_secret
 from bridge.decide.rollout.binding.rollback import may_service_itself_be_at_fault
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
@@ -268,11 +268,11 @@ def _hold_if_version_is_suspect_on_other_service(
 
 def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold | None:
     """Hold a healthy service's change to a candidate while another service cannot come up on it."""
-    version, history = binding.candidate, case.rollout.history
+    version, health = binding.candidate, case.rollout.health
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
         return None
-    is_failing = history.is_down() or (
-        case.rollout.lacks_tasks_while_not_updating and any(history.failing_slots())
+    is_failing = health.is_down or (
+        case.rollout.lacks_tasks_while_not_updating and health.has_failing_slot
     )
     if binding.alone or is_failing or not binding.service.desired_tasks:
         return None
@@ -529,7 +529,7 @@ def _when_reverted_update_may_be_resent(binding: Binding, context: Context) -> f
     if binding.damage in (SpecDamage.MISSING_FILE, SpecDamage.REMOVED_SECRET):
         longest = FIRST_RESEND_DELAY  # tasks fail without the file
     elif binding.has_invalid_credential or (
-        binding.damage and are_tasks_failing_repeatedly(binding.service, context)
+        binding.damage and context.health_of(binding.service).needs_repair
     ):
         # The service is failing, so it waits no longer than it would for a new generation.
         longest = min(MAX_RESEND_DELAY_WHILE_FAILING, context.rollout.timeout)

@@ -74,7 +74,7 @@ def _is_down_and_rollback_target_failed_too(rollout: ServiceRollout) -> bool:
     has_failed = any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
     )
-    return has_failed and rollout.history.is_down()
+    return has_failed and rollout.health.is_down
 
 
 def _hold_changes_of_other_secrets(

@@ -51,7 +51,7 @@ def spec_damage_of(
         return SpecDamage.MISSING_FILE
     # No record shows that a recreated service had its file, or which of several files one had. If
     # it runs without, the configuration has only just added the file, and that is no repair.
-    if files.adds and are_tasks_failing_repeatedly(service, context):
+    if files.adds and context.health_of(service).needs_repair:
         return SpecDamage.MISSING_FILE
     return None
 
@@ -64,7 +64,7 @@ def _must_leave_retired_version(
     if not did_operator_roll_back_to_version(current, service, target, context.swarm):
         return True
     # The version to which an operator went back is damage only if it is known not to work.
-    return current.id in target.ended or are_tasks_failing_repeatedly(service, context)
+    return current.id in target.ended or context.health_of(service).needs_repair
 
 
 def fails_on_value_declared_unused(
@@ -83,7 +83,7 @@ def fails_on_value_declared_unused(
     else:
         successor = _successor_of_hand_made_secret(service, target, files, context.swarm)
         was_unused = successor is not None and successor.is_proved
-    return was_unused and are_tasks_failing_repeatedly(service, context)
+    return was_unused and context.health_of(service).needs_repair
 
 
 def dangling_references(files: ServiceFiles, swarm: SwarmView) -> list[Reference]:
@@ -120,20 +120,6 @@ def removed_version_ids_still_referenced(target: SecretTarget, swarm: SwarmView)
                 is_unknown = ref.secret_id not in swarm.secret_by_id
                 if is_unknown and is_version_name(name, ref.secret_name):
                     yield ref.secret_id
-
-
-def are_tasks_failing_repeatedly(service: Service, context: Context) -> bool:
-    """Return whether tasks fail again and again on a service's present spec.
-
-    The status reports a loop for longer. But a repair passes windows, approvals and
-    ``max_in_flight``, so the loop is over here as soon as all tasks have stayed up.
-    """
-    history = context.swarm.history_of(service)
-    if history.failure_loop_to_report(context.now) is None:
-        return history.has_swarm_stopped_restarting() and history.is_down()
-    # With `start-first`, the tasks of the former spec run on beside those that fail.
-    stayed_up = history.tasks_that_have_stayed_up(context.now)
-    return sum(service.secret_ids <= task.secret_ids for task in stayed_up) < service.desired_tasks
 
 
 def _successor_of_hand_made_secret(
