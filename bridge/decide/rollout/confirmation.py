@@ -170,7 +170,8 @@ def _explain_why_version_is_unconfirmed(
         )
         as_worker, as_server = steps_to_declare_kind(service.name)
         steps: Steps = (read_log, replace(as_worker, then=True), as_server, deploy)
-        if not _has_task_exited_with_0_on_version(rollout, version) and ends_at < inf:
+        exits = (task for task in rollout.observed.tasks if task.exited_with_0)
+        if ends_at < inf and not any(version.id in task.secret_ids for task in exits):
             message = f"{unproved}. Its task does so by staying up until {timestamp(ends_at)}"
     elif is_labelled and now < (ends_at := _time_when_service_confirms_version(rollout, version)):
         message, steps = unproved, (read_log,)
@@ -184,10 +185,6 @@ def _explain_why_version_is_unconfirmed(
         return None
     scale_up = Step(f"scale {service.name} up, and let a task work")
     return inf, f"{unproved}. It is scaled to 0, which proves nothing", (scale_up,)
-
-
-def _has_task_exited_with_0_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    return any(t.exited_with_0 and version.id in t.secret_ids for t in rollout.observed.tasks)
 
 
 def _holds_for_removed_services(

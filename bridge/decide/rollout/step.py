@@ -44,7 +44,6 @@ from bridge.model.configuration.probe import Verification
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import Service
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -130,9 +129,11 @@ def _assess_services_and_admit_changes(
 
     Return the services as one list, and also grouped by the name of each secret that they use.
     """
-    rollouts = [
-        assess_service(s, bound[s.id], context) for s in _ordered_services(context) if s.id in bound
-    ]
+    # The services come in the configuration's order, and then all others by name.
+    by_name = context.swarm.service_by_name
+    listed = (mapping.service for secret in context.desired.secrets for mapping in secret.services)
+    services = filter(None, map(by_name.get, dict.fromkeys((*listed, *sorted(by_name)))))
+    rollouts = [assess_service(s, bound[s.id], context) for s in services if s.id in bound]
     users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
     for rollout in rollouts:
         for name in rollout.bindings:
@@ -179,13 +180,6 @@ def _coordinate_alias_switches(
     for name, aliases in by_name.items():
         coordinate_alias_switch(name, aliases, users[name])
     return by_name
-
-
-def _ordered_services(context: Context) -> list[Service]:
-    """Return the services in the configuration's order, then all others by name."""
-    by_name = context.swarm.service_by_name
-    listed = (mapping.service for secret in context.desired.secrets for mapping in secret.services)
-    return [by_name[name] for name in dict.fromkeys((*listed, *sorted(by_name))) if name in by_name]
 
 
 def _holds_for_missing_services(context: Context) -> Iterator[Hold]:

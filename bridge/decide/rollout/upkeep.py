@@ -114,7 +114,12 @@ def _plan_labels_and_pruning_of_secret(
         *_store_or_drop_record_of_refused_value(target, context),
         *_drop_approval_if_obsolete(target, context),
     )
-    wake = (*pruning.wake, *_scheduled_vault_deletion_times(target, context))
+    wake = tuple(pruning.wake)
+    document = context.vault.result_for(target.secret.source)
+    if isinstance(document, KvDocument):
+        # With `delete_version_after`, Vault deletes versions at these times.
+        times = (version.deletion_time for version in document.versions.values())
+        wake += tuple(at for at in times if at is not None)
     withheld = plan_unconfirmed_labels_and_holds(
         target, rollouts, context, [mark.secret_id for mark in good]
     )
@@ -164,14 +169,6 @@ def _store_or_drop_record_of_refused_value(
         return ()  # it still applies
     drop = {f"{REFUSED}{name}": stored.write()}
     return each_action_in_own_chain(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
-
-
-def _scheduled_vault_deletion_times(target: SecretTarget, context: Context) -> list[float]:
-    """Return the times at which Vault deletes versions (``delete_version_after``)."""
-    document = context.vault.result_for(target.secret.source)
-    if not isinstance(document, KvDocument):
-        return []
-    return [v.deletion_time for v in document.versions.values() if v.deletion_time is not None]
 
 
 def mark_good_if_proved(

@@ -46,7 +46,7 @@ def wake_updater_action(
     if is_paused_without_failure(service, observed):
         # Any write makes the engine resume a paused update.
         causes, fate = [_id_of_task_that_stopped_update(service)], "was lost with its node"
-        if _did_worker_exit_stop_update(service, observed):
+        if causes[0] in progress.runs.exited:
             reason, fate = Reason.ROLLING, "exited with 0, as on the former version"
         why = f"its update was paused for a task that {fate}; {progress.text}"
     else:
@@ -85,17 +85,9 @@ def is_paused_without_failure(service: Service, observed: ServiceObservation) ->
     """
     if service.update != UpdateState.PAUSED:
         return False
-    return did_lost_node_stop_update(service, observed) or _did_worker_exit_stop_update(
-        service, observed
-    )
-
-
-def _did_worker_exit_stop_update(service: Service, observed: ServiceObservation) -> bool:
-    """Return whether Swarm paused or rolled back an update because a worker exited with 0.
-
-    The length of the run is ignored, since one short run is no evidence against a version.
-    """
-    return _id_of_task_that_stopped_update(service) in observed.progress.runs.exited
+    if _id_of_task_that_stopped_update(service) in observed.progress.runs.exited:
+        return True  # however short the run was, since one short run is no evidence
+    return did_lost_node_stop_update(service, observed)
 
 
 def did_normal_worker_exit_stop_update(service: Service, observed: ServiceObservation) -> bool:

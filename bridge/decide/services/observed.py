@@ -99,7 +99,11 @@ def observe_service(
         observed,
         settled_at=stops_counting_as_in_flight_at(service, tasks, watch, context.memory, now),
     )
-    if _is_bridge_task_waiting_for_vault(service, candidates, context):
+    # A version of the bridge's own task may hold its login, which only Vault's answer proves.
+    if _does_bridge_task_use_versions(service, candidates, context) and all(
+        isinstance(document, Unreadable) and document.is_vault_unavailable
+        for document in context.vault.paths.values()
+    ):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)
     baked = max(bake_ends_at(service, candidates, watch, context), observed.settled_at)
@@ -113,22 +117,28 @@ def observe_service(
     observed = replace(observed, baked_at=baked, wake=wake)
     if now < baked:
         return observed
-    verification = _due_verification(service, candidates, watch.good, context)
-    if verification is None:
-        return observed
     return _with_verification_result(
-        observed, verification, context, baseline_expires=baseline_expires
+        observed, service, candidates, context, baseline_expires=baseline_expires
     )
 
 
 def _with_verification_result(
     observed: ServiceObservation,
-    verification: Verification,
+    service: Service,
+    candidates: Iterable[str],
     context: Context,
     *,
     baseline_expires: bool,
 ) -> ServiceObservation:
     """Return ``observed``, updated with the result of the service's ``verify`` probe."""
+    probe, tasks = probe_for(service.name, context.desired.verify), observed.watch.good
+    versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
+    unverified = {v.id for v in versions if not v.finished_rollout_to(service.id)}
+    if not (probe and tasks and unverified):
+        return observed
+
+    # A result counts only for these very tasks and versions.
+    verification = Verification(service.name, tasks | unverified, probe)
     observed = replace(observed, verification=verification)
     result = context.world.verified.get(verification, VERIFICATION_PENDING)
     if result.passed is None:
@@ -139,26 +149,6 @@ def _with_verification_result(
     if result.passed or baseline_expires:
         return observed
     return replace(observed, baked_at=None, refuted=f"its verification failed: {result.message}")
-
-
-def _due_verification(
-    service: Service, candidates: Iterable[str], tasks: frozenset[str], context: Context
-) -> Verification | None:
-    """Return the ``verify`` probe to run for a service's new versions; None if none is needed.
-
-    The probe's result counts only for the versions in ``candidates`` and the task ids in ``tasks``.
-    """
-    probe = probe_for(service.name, context.desired.verify)
-    unverified = {
-        version_id
-        for version_id in candidates
-        if not context.swarm.version_by_id[version_id].finished_rollout_to(service.id)
-    }
-    return (
-        Verification(service.name, tasks | unverified, probe)
-        if probe and tasks and unverified
-        else None
-    )
 
 
 def _crash_loop_message_and_wake_times(
@@ -216,22 +206,6 @@ def _does_bridge_task_use_versions(
 ) -> bool:
     task = context.swarm.own_task if is_bridge_service(service, context) else None
     return task is not None and not task.secret_ids.isdisjoint(versions)
-
-
-def _is_bridge_task_waiting_for_vault(
-    service: Service, versions: Collection[str], context: Context
-) -> bool:
-    """Return whether this bridge's own task has one of ``versions``, and cannot reach Vault.
-
-    The result is False unless the bridge runs as a task of ``service``. Such a version may hold the
-    bridge's own Vault login. Only an answer from Vault proves that the login works; a healthy
-    container does not.
-    """
-    unreachable = (
-        isinstance(document, Unreadable) and document.is_vault_unavailable
-        for document in context.vault.paths.values()
-    )
-    return _does_bridge_task_use_versions(service, versions, context) and all(unreachable)
 
 
 def why_bridge_task_cannot_log_in(

@@ -276,7 +276,7 @@ def advance_task_observations(
     before: TaskWatch | None,
     now: float,
     *,
-    settings: Rollout | None = None,
+    settings: Rollout,
 ) -> TaskWatch:
     """Return ``before``, the earlier observations of a service's tasks, with this cycle's added.
 
@@ -303,15 +303,13 @@ def advance_task_observations(
     if service.torn:
         return before  # an inconsistent read proves nothing
     if not progress.desired:  # scaled to 0, so its next tasks count as its first
-        before = replace(before, best=0, idle=0.0, died=False, stuck=0.0, looked=now)
-        before = replace(before, vanished={})
+        before = replace(before, best=0, idle=0.0, died=False, stuck=0.0, looked=now, vanished={})
 
     gap = min(max(0.0, now - before.looked), MAX_OBSERVATION_GAP)
     stuck, idle = _stuck_and_idle_seconds(progress, before, gap)
     if fresh.best > before.best:
         idle = 0.0  # one more task has become good
     steady = _is_bake_uninterrupted(service, progress, before)
-    settings = settings or Rollout()
     is_between_exits = progress.starts.has_any_exited and now - before.since < settings.bake
     if steady and progress.converged and not is_between_exits:
         idle = 0.0  # a task that scaling adds later gets the whole timeout
@@ -330,11 +328,13 @@ def advance_task_observations(
 
 
 def _is_bake_uninterrupted(service: Service, progress: RolloutProgress, before: TaskWatch) -> bool:
+    # The bake overlaps the engine's monitor, during which the update is still unfinished.
+    if progress.others or progress.lacks_tasks or service.update in PAUSED:
+        return False
     # A worker's next task continues the bake of one that exited regularly.
     new_tasks = progress.good - before.good
     same_tasks = len(new_tasks) <= len((before.good - progress.good) & progress.runs.regular)
-    # The bake overlaps the engine's monitor, during which the update is still unfinished.
-    return same_tasks and _are_all_tasks_up(service, progress) and service.update not in PAUSED
+    return same_tasks and progress.wanted <= service.secret_ids
 
 
 def _up_since_by_task(
@@ -409,14 +409,6 @@ def _with_new_task_failures(
 def _is_task_of_former_release(task: Task, service: Service, progress: RolloutProgress) -> bool:
     newest = max(progress.starts.tasks, key=attrgetter("created"))
     return task.release != newest.release and task.created < service.update_started
-
-
-def _are_all_tasks_up(service: Service, progress: RolloutProgress) -> bool:
-    """Return whether all tasks run with the wanted secrets, and no old task is left.
-
-    Swarm's update may still be unfinished.
-    """
-    return progress.wanted <= service.secret_ids and not (progress.others or progress.lacks_tasks)
 
 
 def _count_tasks_replaced_between_reads(

@@ -9,8 +9,8 @@ new leader does not know them, and errs towards the later alarm.
 from __future__ import annotations
 
 from bridge.decide.context import Context
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
-from bridge.model.swarm.task_history import CRASH_OUTCOMES, Slot
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
+from bridge.model.swarm.task_history import CRASH_OUTCOMES
 
 _MIN_DELAY_TO_REMEMBER = 10.0
 """Seconds that a task may wait for its container without that being remembered."""
@@ -37,15 +37,12 @@ def measured_start_seconds(service: Service, context: Context) -> float | None:
     starts = []
     for slot in context.swarm.history_of(service).slots:
         for task in slot.tasks:
-            if not (task.running and task.created) or _has_ended_a_crash_loop(task, slot):
+            if not (task.running and task.created):
                 continue
+            since = task.created - RECENT_FAILURE_SECONDS
+            crashes = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since)
+            if sum(crashed.created < task.created for crashed in crashes) > 1:
+                continue  # it has ended a crash loop, and so may have waited for its database
             delay = context.memory.start_delays.get((service.id, task.id), 0.0)
             starts.append(max(0.0, task.seen - task.created - delay))
     return max(starts, default=None)
-
-
-def _has_ended_a_crash_loop(task: Task, slot: Slot) -> bool:
-    """Return whether a task followed repeated failures, and so may have waited for its database."""
-    since = task.created - RECENT_FAILURE_SECONDS
-    failures = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since)
-    return sum(failed.created < task.created for failed in failures) > 1

@@ -64,8 +64,9 @@ def _with_time_since_last_read_added(
     now = context.now
     if service.torn:
         return trial
-    if _has_failed_on_version(service, version, context):
-        return TimeOnAliasedVersion(looked=now)
+    has_verdict = version.has_untried_quarantine_for(service.id)
+    if has_verdict or tasks_with_unexpected_exits(service, version, context):
+        return TimeOnAliasedVersion(looked=now)  # a failure erases the time
     if version.id not in service.secret_ids:
         return TimeOnAliasedVersion(
             earlier=trial.earlier + trial.current,
@@ -84,13 +85,6 @@ def _with_time_since_last_read_added(
     elif any(task.state == "starting" and version.id in task.secret_ids for task in tasks):
         trial = replace(trial, starting=trial.starting + gap)
     return replace(trial, looked=now, is_in_spec=True)
-
-
-def _has_failed_on_version(service: Service, version: SecretVersion, context: Context) -> bool:
-    """Return whether a version has a verdict and no new try yet, or a listed task exited on it."""
-    if version.has_untried_quarantine_for(service.id):
-        return True
-    return bool(tasks_with_unexpected_exits(service, version, context))
 
 
 def time_on_aliased_version(

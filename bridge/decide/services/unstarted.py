@@ -185,22 +185,20 @@ def steps_for_blocked_rollout(
 def steps_for_scheduler_error(service: Service, error: str) -> Steps:
     """Return the advice for the error of Swarm's scheduler that ``error`` quotes; else empty."""
     for phrase, steps in _STEPS_BY_SCHEDULER_ERROR.items():
-        if phrase in error:
-            helpful = (step for step in steps if step != _STOP_FIRST or not service.stops_first)
-            return (*helpful, *_steps_if_swarm_stopped_scheduling(service), RETRY_AT_ONCE)
+        if phrase not in error:
+            continue
+        helpful = [step for step in steps if step != _STOP_FIRST or not service.stops_first]
+        # Swarm stops trying after an update that starts no task, such as an unchanged deploy.
+        was_rewritten = service.update is None and service.previous == service.secret_ids
+        if (
+            was_rewritten
+            and service.kind == ServiceMode.REPLICATED
+            and not service.last_write_scaled
+        ):
+            command = Shell(("docker", "service", "update", "--force", service.name))
+            helpful.append(Step("make Swarm try again", command, when="a node fits by now"))
+        return (*helpful, RETRY_AT_ONCE)
     return ()
-
-
-def _steps_if_swarm_stopped_scheduling(service: Service) -> Steps:
-    """Return the advice to force an update if Swarm no longer tries to place a task; else empty.
-
-    Swarm stops trying after a service update that starts no task, such as an unchanged deploy.
-    """
-    was_rewritten = service.update is None and service.previous == service.secret_ids
-    if not was_rewritten or service.last_write_scaled or service.kind != ServiceMode.REPLICATED:
-        return ()
-    command = Shell(("docker", "service", "update", "--force", service.name))
-    return (Step("make Swarm try again", command, when="a node fits by now"),)
 
 
 def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -> str:

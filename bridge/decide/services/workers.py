@@ -140,25 +140,16 @@ def _has_long_restart_delay(service: Service) -> bool:
     return service.restart_delay >= MIN_TIMER_RESTART_DELAY
 
 
-def _without_single_long_run(
-    service: Service, runs: Sequence[RunWithExitCode0]
-) -> Sequence[RunWithExitCode0]:
-    """Return one replica's runs, without the only long one if the service has no ``kind``.
-
-    That run may be the uptime of a server, before it began to fail or somebody stopped it.
-    """
-    if service.configured_kind is not None:
-        return runs
-    long = max(RECENT_FAILURE_SECONDS, service.restart_delay)
-    short = [run for run in runs if run.seconds < long]
-    return short if len(runs) - len(short) == 1 else runs
-
-
 def longest_run_seconds(service: Service, swarm: SwarmView) -> float:
     """Return the length of a worker's longest known run, in whole seconds; 0 if none is known."""
     record = swarm.latest_rollout_record(service)
-    runs_by_slot = swarm.history_of(service).runs_by_slot()
-    runs = [run for runs in runs_by_slot for run in _without_single_long_run(service, runs)]
+    long = max(RECENT_FAILURE_SECONDS, service.restart_delay)
+    runs = []
+    for of_slot in swarm.history_of(service).runs_by_slot():
+        # A single long run may be the uptime of a server, before it failed or somebody stopped it.
+        short = [run for run in of_slot if run.seconds < long]
+        may_be_server = service.configured_kind is None and len(of_slot) - len(short) == 1
+        runs += short if may_be_server else of_slot
     certain = [run for run in runs if not run.uncertainty]
     measured = max(
         (max(1, round(run.seconds + run.uncertainty)) for run in certain or runs), default=0
@@ -190,14 +181,8 @@ def run_seconds_needed_for_proof(
         return 0.0
     if not any(task.running for task in tasks):
         return inf  # its first run on them has yet to begin
-    return _uptime_that_counts_as_proof(service, longest_run_seconds(service, swarm), timeout)
 
-
-def _uptime_that_counts_as_proof(service: Service, longest: float, timeout: float) -> float:
-    """Return the seconds after which a worker's run proves a version, although it has not ended.
-
-    ``longest`` is the worker's longest known run, and ``timeout`` is ``rollout.timeout``.
-    """
+    longest = longest_run_seconds(service, swarm)
     if not _has_long_restart_delay(service) and longest > timeout:
         return 0.0  # a worker that is nearly always up is treated as a server
     if service.configured_kind is None and service.restart_delay < RECENT_FAILURE_SECONDS:
@@ -366,7 +351,13 @@ def _measured_run_seconds(
     empty. It is also an upper limit while there are few runs, and for a timer (see
     ``_is_timer_like``).
     """
-    usual = _shortest_run_seconds(runs) if runs else recorded
+    if not runs:
+        return recorded
+    if all(run.uncertainty for run in runs):
+        shortest = min(run.seconds for run in runs)
+    else:
+        shortest = min(run.seconds + run.uncertainty for run in runs)  # prefer what is known
+    usual = float(max(1, round(shortest)))  # 0 would mark it as a server
     if recorded and (len(runs) < _RUNS_TO_OVERRIDE_RECORD or _is_timer_like(service)):
         # A slow start, or an outage of the managers, makes a run seem longer than it was.
         return min(usual, recorded)
@@ -389,14 +380,11 @@ def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[Ru
     for runs in history.runs_by_slot():
         for run in runs:
             exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not _is_timer_like(service)
-            if not (exited_at_once or _had_quarantined_or_rolling_version(run.task, swarm)):
+            versions = filter(None, map(swarm.version_by_id.get, run.task.secret_ids))
+            is_untrusted = any(v.quarantined or v.is_rolling_to(service.id) for v in versions)
+            if not (exited_at_once or is_untrusted):
                 sound.append(run)
     return sound
-
-
-def _had_quarantined_or_rolling_version(task: Task, swarm: SwarmView) -> bool:
-    versions = filter(None, map(swarm.version_by_id.get, task.secret_ids))
-    return any(v.quarantined or v.is_rolling_to(task.service_id) for v in versions)
 
 
 def _uptime_of_oldest_running_task(history: TaskHistory, now: float) -> float:
@@ -404,15 +392,3 @@ def _uptime_of_oldest_running_task(history: TaskHistory, now: float) -> float:
     secret_ids = history.service.secret_ids
     running = (task for task in history.tasks if task.running and secret_ids <= task.secret_ids)
     return max((0.0, *(now - task.seen for task in running)))
-
-
-def _shortest_run_seconds(runs: Sequence[RunWithExitCode0]) -> float:
-    """Return the length of the shortest run, rounded to whole seconds.
-
-    The result is at least 1, because a run length of 0 means that a service is a server.
-    """
-    if all(run.uncertainty for run in runs):
-        shortest = min(run.seconds for run in runs)
-    else:
-        shortest = min(run.seconds + run.uncertainty for run in runs)  # prefer what is known
-    return float(max(1, round(shortest)))

@@ -16,7 +16,7 @@ from math import inf
 from operator import attrgetter
 
 from bridge.model.swarm.service import PAUSED, Service, Task
-from bridge.model.swarm.task_history import FAILURE_OUTCOMES, Slot, TaskHistory, TaskOutcome
+from bridge.model.swarm.task_history import FAILURE_OUTCOMES, TaskHistory, TaskOutcome
 from bridge.model.swarm.view import SwarmView
 
 _BEYOND_MONITOR = 5.0
@@ -120,32 +120,17 @@ def _latest_task_and_outcomes_per_slot(
     deploy, or if its latest task was stopped from outside.
     """
     for slot in history.slots:
-        tasks, outcomes = _tasks_of_deploy_with_outcomes(slot, task_ids)
-        if not tasks:
+        ended = zip(slot.tasks, slot.outcomes, strict=True)
+        own = [(task, outcome) for task, outcome in ended if task.id in task_ids]
+        if not own:
             continue
-        latest = tasks[-1]
+        latest, latest_outcome = own[-1]
         if not latest.live and latest.created < history.service.update_started:
             continue  # the slot was scaled away before the update
-        if slot.outcomes[slot.tasks.index(latest)] in _NO_FAULT:
+        if latest_outcome in _NO_FAULT:
             continue  # it was stopped from outside, and has no successor
-        yield latest, outcomes
-
-
-def _tasks_of_deploy_with_outcomes(
-    slot: Slot, task_ids: Container[str]
-) -> tuple[list[Task], list[TaskOutcome]]:
-    """Return a slot's tasks that are in ``task_ids``, and how the finished ones have ended.
-
-    A task that was replaced, or lost with its node, adds no outcome.
-    """
-    tasks = []
-    outcomes = []
-    for task, outcome in zip(slot.tasks, slot.outcomes, strict=True):
-        if task.id in task_ids:
-            tasks.append(task)
-            if outcome is not None and outcome not in _NO_FAULT:
-                outcomes.append(outcome)
-    return tasks, outcomes
+        # A task that was replaced, or lost with its node, adds no outcome.
+        yield latest, [outcome for _, outcome in own if outcome and outcome not in _NO_FAULT]
 
 
 def _when_task_counts_as_stable(

@@ -54,16 +54,30 @@ def assess_service(
     service: Service, bindings: Mapping[str, Binding], context: Context
 ) -> ServiceRollout:
     """Return a new ``ServiceRollout`` with the service's status, findings and any verdicts."""
-    changes = _changes_with_open_rollout(service, bindings)
-    observed = observe_service(
-        service,
-        context,
-        baseline_expires=_would_rollback_restore_expiring_credential(changes, bindings),
+    # Find the open rollouts, and the secrets that are due for a rollback after a failure.
+    changes = []
+    failures = {}
+    for binding in bindings.values():
+        version = binding.current
+        if version is None:
+            continue
+        if record := version.open_rollout_record(service.id):
+            changes.append(SecretChange(version, record))
+        if binding.is_rollback and binding.swap:
+            quarantine = version.quarantine_for(service.id)
+            if quarantine and quarantine.by in FAILURE_CAUSES:
+                failures[binding.name] = records.REASON_BY_QUARANTINE_CAUSE[quarantine.by]
+
+    # Measure their progress.
+    baseline_expires = any(
+        not change.baseline_ids.isdisjoint(bindings[change.secret].target.urgent)
+        for change in changes
     )
+    observed = observe_service(service, context, baseline_expires=baseline_expires)
     status = RolloutStatus(
         phase=Phase.UNKNOWN,
-        changes=changes,
-        failures=_rollback_reasons_by_failed_secret(bindings),
+        changes=tuple(changes),
+        failures=failures,
         lacks_tasks=observed.progress.lacks_tasks and not service.torn,
         baked_at=observed.baked_at,
         resting=len(observed.progress.runs.resting),
@@ -76,7 +90,13 @@ def assess_service(
         context=context,
         status=status,
     )
-    rollout.updating = _is_updating(rollout)
+    sent_at = context.last_update_by_service.get(service.id)
+    if sent_at is not None and context.now - sent_at < UPDATE_STATUS_DELAY:
+        rollout.updating = True  # the engine may not show the update yet
+    elif service.update in UPDATE_IN_PROGRESS:
+        rollout.updating = context.now < rollout.update_overdue_at
+
+    # Judge them.
     for binding in bindings.values():
         conditions.report_findings_from_spec(rollout, binding)
     if service.torn:
@@ -84,50 +104,6 @@ def assess_service(
     else:
         rollout.status = _judge_service(rollout)
     return rollout
-
-
-def _changes_with_open_rollout(
-    service: Service, bindings: Mapping[str, Binding]
-) -> tuple[SecretChange, ...]:
-    """Return the versions in the spec whose rollout to the service has not finished."""
-    changes = []
-    for binding in bindings.values():
-        version = binding.current
-        if version and (record := version.open_rollout_record(service.id)):
-            changes.append(SecretChange(version, record))
-    return tuple(changes)
-
-
-def _would_rollback_restore_expiring_credential(
-    changes: _Changes, bindings: Mapping[str, Binding]
-) -> bool:
-    """Return whether rolling back ``changes`` would restore an expiring or invalid credential."""
-    for change in changes:
-        urgent = bindings[change.secret].target.urgent
-        if not change.record.baseline_ids.isdisjoint(urgent):
-            return True
-    return False
-
-
-def _is_updating(rollout: ServiceRollout) -> bool:
-    """Return whether an update is running that can be expected to finish by itself."""
-    service, context = rollout.service, rollout.context
-    sent_at = context.last_update_by_service.get(service.id)
-    if sent_at is not None and context.now - sent_at < UPDATE_STATUS_DELAY:
-        return True  # the engine may not show the update yet
-    return service.update in UPDATE_IN_PROGRESS and context.now < rollout.update_overdue_at
-
-
-def _rollback_reasons_by_failed_secret(bindings: Mapping[str, Binding]) -> dict[str, Reason]:
-    """Map each secret that is due for a rollback after a failure to the reason to report."""
-    reasons = {}
-    for binding in bindings.values():
-        if not (binding.current and binding.is_rollback and binding.swap):
-            continue
-        quarantine = binding.current.quarantine_for(binding.service.id)
-        if quarantine and quarantine.by in FAILURE_CAUSES:
-            reasons[binding.name] = records.REASON_BY_QUARANTINE_CAUSE[quarantine.by]
-    return reasons
 
 
 def _status_after_inconsistent_read(rollout: ServiceRollout) -> RolloutStatus:
@@ -161,12 +137,23 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     records.record_skipped_rollouts(rollout)
     judge_reverted_rollouts(rollout)
     lift_quarantines_set_by_adoption(rollout)
-    if rollout.status.failures and _has_baked_despite_quarantine(rollout):
-        review.cancel_rollback(rollout)
+    if rollout.status.failures and rollout.baked:
+        # It has baked despite the quarantine, which shows nothing for a job or at 0 replicas.
+        has_tasks = service.desired_tasks and not service.runs_to_completion
+        if has_tasks and not _why_rollout_has_failed(rollout, rollout.status.changes):
+            review.cancel_rollback(rollout)
 
-    deferred = _changes_no_task_has_run_yet(rollout)
+    # It got these versions while it had no tasks, and has not run them since.
+    deferred = [
+        SecretChange(version, record)
+        for version in rollout.versions
+        if (record := version.record_of_rollout_without_tasks(service.id))
+    ]
     if deferred and service.desired_tasks and not service.is_job:
-        status = _reopen_rollouts_after_scale_up(rollout, deferred)  # the service was scaled up
+        # The service was scaled up, so its first tasks try those versions now.
+        reopened = [records.reopen_rollout_record(rollout, change) for change in deferred]
+        changes = (*reopened, *rollout.status.changes)
+        status = replace(rollout.status, phase=Phase.PROGRESSING, changes=changes, in_flight=True)
     elif rollout.status.changes:
         status = _judge_open_rollout(rollout)
     else:
@@ -186,21 +173,6 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
         conditions.report_quarantine(rollout, binding)
     conditions.report_unbaked_candidates(rollout)
     return replace(status, unhealthy=unhealthy)
-
-
-def _changes_no_task_has_run_yet(rollout: ServiceRollout) -> list[SecretChange]:
-    """Return the versions that the service got while it had no tasks, and has not run since."""
-    return [
-        SecretChange(version, record)
-        for version in rollout.versions
-        if (record := version.record_of_rollout_without_tasks(rollout.service.id))
-    ]
-
-
-def _reopen_rollouts_after_scale_up(rollout: ServiceRollout, deferred: _Changes) -> RolloutStatus:
-    reopened = [records.reopen_rollout_record(rollout, change) for change in deferred]
-    changes = (*reopened, *rollout.status.changes)
-    return replace(rollout.status, phase=Phase.PROGRESSING, changes=changes, in_flight=True)
 
 
 def _is_leaving_quarantined_version(rollout: ServiceRollout) -> bool:
@@ -240,7 +212,11 @@ def _phase_without_rollout(rollout: ServiceRollout, deferred: _Changes) -> Phase
             service, observed, timestamp(service.update_started)
         )
 
-    if service.update != UpdateState.ROLLBACK_PAUSED and _are_missing_tasks_still_starting(rollout):
+    # Swarm may report an update as completed before its tasks are up.
+    may_be_starting = False
+    if rollout.lacks_tasks_while_not_updating and service.update != UpdateState.ROLLBACK_PAUSED:
+        may_be_starting = rollout.context.now < rollout.update_overdue_at or rollout.is_scaling_up
+    if may_be_starting and rollout.history.is_task_starting_without_failure():
         for version in rollout.versions:
             rollout.report(version.secret, State.ROLLING, Reason.ROLLING, observed.progress.text)
             rollout.updating = True
@@ -265,18 +241,6 @@ def _is_update_paused_by_normal_worker_exit(rollout: ServiceRollout) -> bool:
         return True
     former = map(context.swarm.version_by_id.get, service.rollback_secret_ids - service.secret_ids)
     return any(version and version.instance == context.instance for version in former)
-
-
-def _are_missing_tasks_still_starting(rollout: ServiceRollout) -> bool:
-    """Return whether the service's missing tasks are merely still starting.
-
-    They must not have failed, and ``rollout.timeout`` must not have passed. The check is needed
-    because Swarm may report an update as completed before its tasks are up.
-    """
-    if not rollout.lacks_tasks_while_not_updating:
-        return False
-    is_in_time = rollout.context.now < rollout.update_overdue_at or rollout.is_scaling_up
-    return is_in_time and rollout.history.is_task_starting_without_failure()
 
 
 def _phase_without_rollout_or_update(rollout: ServiceRollout) -> Phase:
@@ -340,12 +304,6 @@ def _exclude_already_baked_changes(
     return [
         c for c in changes if parse_seconds(c.record.at) + settings.bake > parse_seconds(latest.at)
     ]
-
-
-def _has_baked_despite_quarantine(rollout: ServiceRollout) -> bool:
-    if not rollout.service.desired_tasks or rollout.service.runs_to_completion:
-        return False
-    return rollout.baked and not _why_rollout_has_failed(rollout, rollout.status.changes)
 
 
 def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
@@ -505,42 +463,20 @@ def _record_that_tasks_cannot_start(
                 rollout.report(version.secret, State.HELD, hindrance.reason, hindrance.why)
 
     notes_before = len(rollout.notes)
+    blocked, block = records.latest_blocked_rollout(rollout) or (None, None)
     for change in changes:
         rollout.hold_rollout(
             rollout.bindings[change.secret].make_hold(hindrance.reason, hindrance.why)
         )
-        if not _may_be_rollback_after_failed_start(rollout, change):
-            rolls_back = _could_rollback_help_tasks_start(service, change, hindrance)
-            records.label_that_tasks_cannot_start(
-                rollout, change.version, hindrance, back=rolls_back
-            )
+        if block and blocked != change.version and not block.again:
+            continue  # it may be the rollback from a version whose tasks could not start
+        # A rollback helps only if the bridge's update started these tasks, not a deploy or scaling.
+        # If no node takes any task, Swarm would never place those that waited through a rollback.
+        is_own_update = change.matches_task_template(service) and not change.began_without_tasks
+        rolls_back = is_own_update and not hindrance.no_node_fits
+        records.label_that_tasks_cannot_start(rollout, change.version, hindrance, back=rolls_back)
     # The service counts towards max_in_flight until its block is written (I7).
     return replace(rollout.status, phase=Phase.BLOCKED, in_flight=len(rollout.notes) > notes_before)
-
-
-def _may_be_rollback_after_failed_start(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether the change may be a rollback from a version whose tasks could not start.
-
-    That is so if the service's latest ``blocked`` label is on another version than the change's,
-    and no retry of that version has begun.
-    """
-    latest = records.latest_blocked_rollout(rollout)
-    if latest is None:
-        return False
-    version, block = latest
-    return version != change.version and not block.again
-
-
-def _could_rollback_help_tasks_start(
-    service: Service, change: SecretChange, hindrance: StartObstacle
-) -> bool:
-    """Return whether a rollback may let the service's tasks start again."""
-    if not change.matches_task_template(service):
-        return False  # somebody else changed the task template
-    if change.record.untried:
-        return False  # scaling up started these tasks, not the bridge's update
-    # If no node takes any task, Swarm would never place those that waited through a rollback.
-    return not hindrance.no_node_fits
 
 
 def _report_baking(rollout: ServiceRollout, changes: _Changes, baked_at: float) -> RolloutStatus:

@@ -61,9 +61,11 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     """
     service, at = rollout.service, timestamp(rollout.context.now)
     latest = latest_blocked_rollout(rollout)
-    run = usual_run_seconds(
-        service, rollout.context, measure=_are_all_secrets_assumed_to_work(rollout)
+    # While a secret may be why tasks exit, their runs do not show how long a normal one takes.
+    may_be_broken = rollout.status.changes or any(
+        b.is_rollback or b.has_invalid_credential or b.damage for b in rollout.bindings.values()
     )
+    run = usual_run_seconds(service, rollout.context, measure=not may_be_broken)
     for binding in rollout.ready:
         version = binding.wanted
         if version is None:
@@ -234,20 +236,6 @@ def _is_already_failing_before_update(
     return not (binding.on_alias and tasks_with_unexpected_exits(service, version, context))
 
 
-def _are_all_secrets_assumed_to_work(rollout: ServiceRollout) -> bool:
-    """Return whether all of the service's secrets can be assumed to work.
-
-    They can if the service has no open rollout, no due rollback, no invalid credential and no
-    broken spec. Otherwise a secret may be the reason why its tasks exit, so their run times do not
-    show how long a normal run takes.
-    """
-    if rollout.status.changes:
-        return False
-    return not any(
-        b.is_rollback or b.has_invalid_credential or b.damage for b in rollout.bindings.values()
-    )
-
-
 def _restores_version_taken_from_service(binding: Binding, version: SecretVersion) -> bool:
     """Return whether the update only restores a version that somebody took from the service."""
     service_id = binding.service.id
@@ -285,9 +273,11 @@ def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> Secr
     Return the change with its new record.
     """
     service, version = rollout.service, change.version
-    record = replace(change.record, at=timestamp(rollout.context.now), done="", unhealthy=False)
     record = replace(
-        record,
+        change.record,
+        at=timestamp(rollout.context.now),
+        done="",
+        unhealthy=False,
         index=service.index,
         frame=service.frame,
         started=service.update_started,
@@ -454,15 +444,6 @@ def make_quarantine_final(
     put = {label: replace(mark, tries=None, is_final=True).write()}
     why = f"it stays set aside, since {service.name} has stayed up without it"
     rollout.notes.append(Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put))
-
-
-def lift_manual_rollback_quarantine(rollout: ServiceRollout, version: SecretVersion) -> None:
-    """Lift a version's quarantine because an operator has undone their `docker service rollback`.
-
-    The first rollback set the version aside, and a second one has brought it back.
-    """
-    why = f"an operator rolled {rollout.service.name} forward to it again"
-    lift_quarantine(rollout, version, why)
 
 
 def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -> None:

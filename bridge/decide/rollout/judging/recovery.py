@@ -48,21 +48,16 @@ STEPS_WITHOUT_VERDICT: Steps = (
 
 def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersion) -> Steps:
     """Return the advice for a service that fails both on the version and on the former one."""
-    service, steps = rollout.service, _steps_to_end_outage(rollout, version)
+    service, steps = rollout.service, STEPS_WITHOUT_VERDICT
+    if release_steps := steps_if_deploy_may_have_broken_service(rollout, version):
+        # The service was down before the version came, so no try helps until it is fixed.
+        next_try, wait, inspect, read_log = steps
+        steps = (*release_steps, inspect, read_log, replace(next_try, then=True), wait)
     if may_need_kind_setting(service, rollout.context.swarm):
         # A worker with a health check counts as a server, so no try would ever succeed.
         as_worker, _ = steps_to_declare_kind(service.name)
         return *steps, as_worker
     return steps
-
-
-def _steps_to_end_outage(rollout: ServiceRollout, version: SecretVersion) -> Steps:
-    release_steps = steps_if_deploy_may_have_broken_service(rollout, version)
-    if not release_steps:
-        return STEPS_WITHOUT_VERDICT
-    # The service was down before the version came, so no try helps until it is fixed.
-    next_try, wait, inspect, read_log = STEPS_WITHOUT_VERDICT
-    return *release_steps, inspect, read_log, replace(next_try, then=True), wait
 
 
 def steps_if_deploy_may_have_broken_service(

@@ -231,8 +231,9 @@ def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozense
         mark = version.asides.get(rollout.service.id)
         if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
+            why = f"an operator rolled {rollout.service.name} forward to it again"
             for restored in (version, *_later_versions_skipped_for_same_value(version, rollout)):
-                records.lift_manual_rollback_quarantine(rollout, restored)
+                records.lift_quarantine(rollout, restored, why)
             rollout.reverted.add(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
@@ -289,23 +290,9 @@ def _does_manual_rollback_reject_version(
         return False  # it led to a Docker secret that was removed, so no task can start
     if current and current in target.mirrors and version.order < current.order:
         return False  # it led to a newer version
-    return _was_in_previous_spec(previous, version, rollout)
-
-
-def _was_in_previous_spec(
-    previous: frozenset[str], version: SecretVersion, rollout: ServiceRollout
-) -> bool:
-    """Return whether the service's previous spec had the version.
-
-    An older version with the same value counts too, if the bridge skipped the update for that
-    reason.
-    """
-    for other in rollout.bindings[version.secret].target.mirrors:
-        if other.id not in previous:
-            continue
-        if other == version or version in _later_versions_skipped_for_same_value(other, rollout):
-            return True
-    return False
+    # An older version stands in for it, if the bridge skipped the update for their equal value.
+    had = (other for other in target.mirrors if other.id in previous)
+    return any(version in (v, *_later_versions_skipped_for_same_value(v, rollout)) for v in had)
 
 
 def _later_versions_skipped_for_same_value(

@@ -23,7 +23,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.recovery import steps_to_restart_if_swarm_gave_up
 from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
@@ -162,15 +161,10 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     )
     if not (never_baked or failed_before):
         return False
-    return _other_secret_needs_update(rollout, version)
-
-
-def _other_secret_needs_update(rollout: ServiceRollout, version: SecretVersion) -> bool:
     for name, binding in rollout.bindings.items():
-        is_waiting = (
-            binding.swap or _credential_may_be_invalid(binding)
-        ) and name != version.secret
-        if is_waiting and not pause_of(rollout.context.swarm.pauses, name):
+        if name == version.secret or pause_of(rollout.context.swarm.pauses, name):
+            continue
+        if binding.swap or binding.has_invalid_credential or binding.credential_may_be_lost:
             return True
     return False
 
@@ -192,10 +186,6 @@ def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChang
         ):
             return True
     return False
-
-
-def _credential_may_be_invalid(binding: Binding) -> bool:
-    return binding.has_invalid_credential or binding.credential_may_be_lost
 
 
 def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:

@@ -73,12 +73,14 @@ def report_health(rollout: ServiceRollout) -> None:
     It may be replacing tasks from a lost node, failing, or baking on a version that a stack deploy
     gave it. A healthy service gets no finding.
     """
-    observed = rollout.observed
-    if _lacks_only_tasks_of_down_nodes(rollout):
+    observed, context = rollout.observed, rollout.context
+    lacks_tasks = rollout.lacks_tasks_while_not_updating
+    since = context.now - context.rollout.timeout
+    if lacks_tasks and not rollout.health.loop and rollout.history.is_replacing_lost_tasks(since):
         message = f"tasks that were lost with a node are being replaced; {observed.progress.text}"
         for version in rollout.versions:
             rollout.report(version.secret, State.ROLLING, Reason.NODE_LOST, message)
-    elif rollout.lacks_tasks_while_not_updating or observed.refuted or observed.crashing:
+    elif lacks_tasks or observed.refuted or observed.crashing:
         _report_unhealthy(
             rollout, observed.refuted or observed.crashing or observed.progress.text_with_error
         )
@@ -173,15 +175,6 @@ def report_service_down(rollout: ServiceRollout) -> None:
         if rollout.top_failure_for_secret(name) is None:
             reason, message = Reason.SERVICE_UNHEALTHY, "none of its tasks is up"
             rollout.report(name, State.DEGRADED, reason, message, rank=Rank.STILL_DOWN)
-
-
-def _lacks_only_tasks_of_down_nodes(rollout: ServiceRollout) -> bool:
-    """Return whether all missing tasks were on nodes that went down, and are being replaced."""
-    context = rollout.context
-    if not rollout.lacks_tasks_while_not_updating or rollout.health.loop:
-        return False
-    since = context.now - context.rollout.timeout
-    return rollout.history.is_replacing_lost_tasks(since)
 
 
 def report_exited_service(rollout: ServiceRollout) -> None:

@@ -50,8 +50,12 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
         or _may_release_fail_because_of_secret(rollout, release, binding)
     ):
         return None
-    if release.is_restart and _would_a_task_survive_failed_update(rollout, release):
-        return None  # nothing else has changed, so the value in use may be revoked
+    # If only a restart has failed, the value in use may be revoked. So the change goes ahead if
+    # most tasks work, and one of them would be left even if Swarm's next batch failed too.
+    working = len({task.slot_key for task in (*release.former, *rollout.health.steady)})
+    lost = rollout.service.desired_tasks - working
+    if release.is_restart and working > lost and 0 < rollout.service.parallelism < working:
+        return None
     name = rollout.service.name
     if is_exempt_from(Gate.FAILED_RELEASE, binding):
         rollout.add_notice_if_expiry_overrides_hold(
@@ -67,17 +71,6 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
     return binding.make_hold(
         Reason.RELEASE_FAILED, message, steps=_steps_for_failed_release(rollout)
     )
-
-
-def _would_a_task_survive_failed_update(rollout: ServiceRollout, release: FailedRelease) -> bool:
-    """Return whether a working task would be left even if the next update failed.
-
-    There must be more working tasks than missing ones. There must also be more working tasks than
-    ``update_config.parallelism``, the number that Swarm replaces at once.
-    """
-    working = len({task.slot_key for task in (*release.former, *rollout.health.steady)})
-    lost = rollout.service.desired_tasks - working
-    return working > lost and 0 < rollout.service.parallelism < working
 
 
 def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:

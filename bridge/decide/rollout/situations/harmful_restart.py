@@ -50,7 +50,12 @@ def _does_expiry_override_hold(binding: Binding) -> bool:
 def _unapproved_harms(rollout: ServiceRollout, binding: Binding) -> list[Harm]:
     service, context = rollout.service, rollout.context
     harms = restart_harms(service, _changing_targets(binding), context.desired, context.swarm)
-    if not harms or _is_approved(rollout, binding):
+    if not harms:
+        return []
+    # An approval covers one try, and that try's rollback.
+    wanted = None if binding.is_rollback else binding.wanted
+    failed_at = wanted.failed_or_blocked_at(service.id) if wanted else None
+    if is_restart_approved(binding.target.mirrors, context.swarm, after=failed_at):
         return []
     return [harm for harm in harms if not _is_harmless_now(harm, rollout, binding)]
 
@@ -95,10 +100,3 @@ def _tasks_at_stake(rollout: ServiceRollout) -> list[Task]:
         if (has_process or is_due) and not task.lost:
             tasks.append(task)
     return tasks
-
-
-def _is_approved(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether an approval covers the change. It covers one try, and that try's rollback."""
-    wanted = None if binding.is_rollback else binding.wanted
-    failed_at = wanted.failed_or_blocked_at(rollout.service.id) if wanted else None
-    return is_restart_approved(binding.target.mirrors, rollout.context.swarm, after=failed_at)

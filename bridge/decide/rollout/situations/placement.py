@@ -26,30 +26,22 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
         return None
     if no_node.is_outdated:
         return None  # no task is lost, and only a new one shows whether there is room by now
-    if no_node.partly and not _is_routine_change(binding):
-        return None  # the tasks on the other nodes need it
-    if binding.is_rollback and not has_task_on_current_version(rollout, binding):
-        return None  # it takes back an update of which no task runs
-    if no_node.unplaced and (
-        _does_change_repair_broken_spec(binding) or _leaves_alias_for_baked_version(binding)
-    ):
-        return None  # there is no task to lose
-    message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
-    return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
-
-
-def _is_routine_change(binding: Binding) -> bool:
-    """Return whether the change is an ordinary rotation, which can wait.
-
-    A rollback cannot wait. Nor can a change for a broken spec, or for an expiring or invalid
-    credential.
-    """
-    return not (
+    is_urgent = (
         binding.is_rollback
         or binding.is_expiring
         or binding.damage
         or binding.has_invalid_credential
     )
+    if no_node.partly and is_urgent:
+        return None  # the tasks on the other nodes need it
+    if binding.is_rollback and not has_task_on_current_version(rollout, binding):
+        return None  # it takes back an update of which no task runs
+    # A new credential is no such repair: it would expire unused too, and add a waiting task.
+    repairs_spec = binding.has_lost_file or (binding.damage and not binding.has_invalid_credential)
+    if no_node.unplaced and (repairs_spec or _leaves_alias_for_baked_version(binding)):
+        return None  # there is no task to lose
+    message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
+    return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
 
 
 def has_task_on_current_version(rollout: ServiceRollout, binding: Binding) -> bool:
@@ -58,13 +50,6 @@ def has_task_on_current_version(rollout: ServiceRollout, binding: Binding) -> bo
     if version is None:
         return False
     return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
-
-
-def _does_change_repair_broken_spec(binding: Binding) -> bool:
-    # Each further credential would expire unused too, and leave one more waiting task behind.
-    return binding.has_lost_file or (
-        binding.damage is not None and not binding.has_invalid_credential
-    )
 
 
 def _leaves_alias_for_baked_version(binding: Binding) -> bool:
