@@ -23,6 +23,7 @@ CHECKS = {  # interval, timeout, retries
     "check-30-10-10": (30, 10, 10),
     "slow-start": (10, 5, 3),
 }
+DOCKERS_DEFAULT_CHECK = (30, 30, 3)
 SLOW_START, START_PERIOD = 140, 180
 CONNECTIONS = {"no-pool": 0, "pool": inf, "pool-12m": 720}
 OUTAGES = {"away-15s": 15, "away-2m": 120, "away-9m": 540, "away-20m": 1200}
@@ -128,9 +129,9 @@ class Row:
 
     @property
     def proof(self):
-        """Seconds that the health check needs to stop a task, and at least the bake."""
-        interval, timeout, retries = CHECKS[self.check] or (0, 0, 0)
-        return max(30, retries * (interval + timeout) + 10)
+        """Seconds that the spec's health check, or else one in the image, needs to stop a task."""
+        interval, timeout, retries = CHECKS[self.check] or DOCKERS_DEFAULT_CHECK
+        return retries * (interval + timeout) + 10
 
     @property
     def time_to_fail(self):
