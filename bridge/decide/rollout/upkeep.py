@@ -114,16 +114,15 @@ def _plan_labels_and_pruning_of_secret(
         *_store_or_drop_record_of_refused_value(target, context),
         *_drop_approval_if_obsolete(target, context),
     )
-    wake = tuple(pruning.wake)
+    wake = list(pruning.wake)
     document = context.vault.result_for(target.secret.source)
     if isinstance(document, KvDocument):
         # With `delete_version_after`, Vault deletes versions at these times.
-        times = (version.deletion_time for version in document.versions.values())
-        wake += tuple(at for at in times if at is not None)
+        wake += [v.deletion_time for v in document.versions.values() if v.deletion_time is not None]
     withheld = plan_unconfirmed_labels_and_holds(
         target, rollouts, context, [mark.secret_id for mark in good]
     )
-    return (Decision(chains=chains, wake=wake) + withheld).with_wakeups_assigned_to(
+    return (Decision(chains=chains, wake=tuple(wake)) + withheld).with_wakeups_assigned_to(
         target.secret.name
     )
 

@@ -159,7 +159,8 @@ def _crash_loop_message_and_wake_times(
     Both are empty if the service is not in a crash loop. They serve only the status: if the service
     goes on to fail on a later version, this crash loop does not excuse that version.
     """
-    loop = context.health_of(service).loop
+    health = context.health_of(service)
+    loop = health.loop
     if loop is None:
         return "", ()
     error = describe_task_error(loop.latest.error)
@@ -170,10 +171,7 @@ def _crash_loop_message_and_wake_times(
             else clean_exit_message(service)
         )
 
-    is_up = (
-        sum(task.running for task in context.swarm.history_of(service).tasks)
-        >= service.desired_tasks
-    )
+    is_up = sum(task.running for task in health.history.tasks) >= service.desired_tasks
     if is_up and context.now >= loop.recovered_at:
         until = timestamp(loop.expires_at)
         message = f"its tasks are up again, but count as failing until {until}"

@@ -192,13 +192,12 @@ def progress_of(
         lingering = _tasks_not_on(skipped, lingering)
         desired -= len(skipped)
     good = _ids_of_tasks_up(current, runs)
+    is_server = service.is_server
     return RolloutProgress(
         wanted=wanted,
         good=good,
         failed=frozenset(
-            task.id
-            for task in current
-            if outcome_of(task, is_server=service.is_server) in FAILURE_OUTCOMES
+            task.id for task in current if outcome_of(task, is_server=is_server) in FAILURE_OUTCOMES
         ),
         lost=frozenset(task.id for task in tasks if task.lost),
         others=len(lingering),

@@ -215,20 +215,16 @@ class Health:
 def health_from(history: TaskHistory, now: float) -> Health:
     """Return the health that a service's task history shows."""
     service = history.service
-    running = [task for task in history.tasks if task.running and not task.lost]
+    running = [t for slot in history.slots for t in slot.tasks if t.running and not t.lost]
     steady_since = now - history.seconds_to_count_as_staying_up
     steady = [task for task in running if task.seen <= steady_since]
     if all(_is_slot_quiet(slot, service, now) for slot in history.slots):
         return Health(history=history, now=now, running=running, steady=steady)  # as most are
 
-    # What the listed failures show.
     failing = [slot for slot in history.slots if _has_latest_attempt_failed(slot, service)]
     is_between_attempts = _is_between_attempts(history, failing, now)
     has_given_up = _has_swarm_given_up(history)
-
-    # What Swarm may have forgotten.
     truncated = list(_slots_that_begin_with_unexplained_restart(history, now))
-    is_updating = service.update in UPDATE_IN_PROGRESS
 
     return Health(
         history=history,
@@ -239,7 +235,7 @@ def health_from(history: TaskHistory, now: float) -> Health:
         crashes=list(history.tasks_with_outcome(CRASH_OUTCOMES)),
         loop=_failure_loop(history, now),
         suspected_loop=_suspected_loop(truncated, now),
-        unexplained_restarts=() if is_updating else [slot.tasks[0] for slot in truncated],
+        unexplained_restarts=_unexplained_restarts(truncated, service),
         repeated_failures=list(_repeated_failures(history, now)),
         may_hide_crashes=list(_tasks_that_may_hide_crashes(history, now)),
         has_failing_slot=bool(failing),
@@ -383,6 +379,12 @@ def _slots_that_begin_with_unexplained_restart(history: TaskHistory, now: float)
         first = known.tasks[0]
         if _is_restart(first, service) and not _rules_out_forgotten_crash(first, service, now):
             yield known
+
+
+def _unexplained_restarts(truncated: Sequence[Slot], service: Service) -> list[Task]:
+    if service.update in UPDATE_IN_PROGRESS:
+        return []  # the update creates tasks too
+    return [slot.tasks[0] for slot in truncated]
 
 
 def _suspected_loop(truncated: Sequence[Slot], now: float) -> FailureLoop | None:

@@ -226,7 +226,8 @@ class TaskHistory:
             # A replicated job counts its slots from 0, which is otherwise that of a global service.
             slot_key = (task.slot, "") if service.replicated_job else task.slot_key
             tasks_by_slot[slot_key].append(task)
-        slots = [Slot.of(each, is_server=service.is_server) for each in tasks_by_slot.values()]
+        is_server = service.is_server
+        slots = [Slot.of(each, is_server=is_server) for each in tasks_by_slot.values()]
         return cls(service, tuple(slots))
 
     @property
