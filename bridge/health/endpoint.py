@@ -121,7 +121,13 @@ def serving_queries(
                 if finished.wait(BIND_RETRY_SECONDS):
                     return
                 _listen_or_return_error(listener, instance)
-            _accept_clients(listener, get_health, get_snapshot)
+            while True:
+                try:
+                    connection, _ = listener.accept()
+                except OSError:
+                    return  # the socket was closed
+                arguments = (connection, get_health, get_snapshot)
+                threading.Thread(target=_answer_client, args=arguments, daemon=True).start()
 
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
@@ -143,20 +149,6 @@ def _listen_or_return_error(listener: socket.socket, instance: str) -> str:
         taken = error.errno == errno.EADDRINUSE
         return "another one of the same instance runs here" if taken else str(error)
     return ""
-
-
-def _accept_clients(
-    listener: socket.socket, get_health: Callable[[], Health], get_snapshot: SnapshotProvider
-) -> None:
-    """Answer each permitted client in a thread of its own, until the socket is closed."""
-    while True:
-        try:
-            connection, _ = listener.accept()
-        except OSError:
-            return
-        threading.Thread(
-            target=_answer_client, args=(connection, get_health, get_snapshot), daemon=True
-        ).start()
 
 
 def _answer_client(

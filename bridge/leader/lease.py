@@ -117,7 +117,7 @@ class LeaderLease:
 
     @property
     def seconds_until_due(self) -> float:
-        """Seconds after which to call ``hold`` again: to renew the lease, or to find it free."""
+        """Seconds after which to renew the lease, or to see whether it is free."""
         if self._sent_at is None:
             return self._ttl / 6
         return max(self._ttl / 30, self._sent_at + self._ttl / 3 - self._clock())
@@ -129,7 +129,7 @@ class LeaderLease:
     @property
     def lapsed(self) -> bool:
         """Whether this bridge held the lease, and failed to renew it in time."""
-        return self._sent_at is not None and not self._was_written_within(self._ttl * 2 / 3)
+        return self._sent_at is not None and not self.is_ours()
 
     def take_or_renew_if_due(self) -> bool:
         """Take the lease, or renew it after a third of its duration; return whether it is ours.
@@ -142,9 +142,9 @@ class LeaderLease:
         if self.lapsed:
             self._sent_at = None  # it must be taken anew, unless another bridge has it
         try:
-            return self._write_lease_with_retries() and self._was_written_within(self._ttl * 2 / 3)
+            return self._write_lease_with_retries() and self.is_ours()
         except SwarmError:
-            if self._was_written_within(self._ttl * 2 / 3):
+            if self.is_ours():
                 return True
             self._sent_at = None
             raise
@@ -209,11 +209,17 @@ class LeaderLease:
         taken = 0
         for _ in range(_TRIES):
             try:
-                return self._write_lease_once()
+                return self._write_if_free()
             except OutOfSequence:
                 continue
             except NameTaken:
                 taken += 1
+            except (KeyError, TypeError, ValueError, AttributeError):
+                name = leader_lease_config_name(self._instance)
+                raise SwarmUnreachable(
+                    f"the Docker config {name}, the leader's lease, is not understood",
+                    hint=f"look at it with `docker config inspect {name}`; it may be removed",
+                ) from None
         self._sent_at = None
         if taken == _TRIES:
             raise SwarmRefused(
@@ -222,17 +228,6 @@ class LeaderLease:
                 hint="give this bridge another `instance`",
             )
         return False
-
-    def _write_lease_once(self) -> bool:
-        """Write the lease as ours, if it is free. Raises ``OutOfSequence``, ``NameTaken``."""
-        try:
-            return self._write_if_free()
-        except (KeyError, TypeError, ValueError, AttributeError):
-            name = leader_lease_config_name(self._instance)
-            raise SwarmUnreachable(
-                f"the Docker config {name}, the leader's lease, is not understood",
-                hint=f"look at it with `docker config inspect {name}`; it may be removed",
-            ) from None
 
     def _write_if_free(self) -> bool:
         sent_at = self._clock()

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import threading
 from contextlib import suppress
-from typing import Any
 
 from bridge.errors import LoginRefused, SwarmError, VaultError
 from bridge.model.reporting.events import Event
@@ -71,12 +70,9 @@ class StandBy:
         if not self._container:
             return False
         with suppress(SwarmError, KeyError, TypeError, AttributeError):
-            own_task = next((task for task in self._swarm.tasks() if self._is_own_task(task)), None)
-            if own_task:
-                status = self._swarm.service(own_task["ServiceID"]).get("UpdateStatus") or {}
-                return bool(status.get("State") == "updating")
+            for task in self._swarm.tasks():
+                container = (task["Status"].get("ContainerStatus") or {}).get("ContainerID")
+                if container == self._container:
+                    status = self._swarm.service(task["ServiceID"]).get("UpdateStatus") or {}
+                    return bool(status.get("State") == "updating")
         return False
-
-    def _is_own_task(self, task: dict[str, Any]) -> bool:
-        container = (task["Status"].get("ContainerStatus") or {}).get("ContainerID")
-        return bool(container == self._container)

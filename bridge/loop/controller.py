@@ -187,17 +187,17 @@ class Loop:
         except VaultError:
             return None
 
-    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
         """Return what this bridge has read from Vault, for a command on the same machine.
 
         Returns None while this bridge does not watch Vault: it is a standby, or no cycle has begun
         yet. Safe in any thread.
 
         Args:
-            patience: Timeout in seconds for Vault's answers.
-            again: The paths and roles that must be read again first.
+            timeout: Timeout in seconds for Vault's answers.
+            refresh: The paths and roles that must be read again first.
         """
-        return self._reconciler.vault_snapshot(patience, again)
+        return self._reconciler.observer.vault_snapshot(timeout, refresh)
 
     @property
     def memory(self) -> Memory:
@@ -254,7 +254,7 @@ class Loop:
         return pause_after_cycle(
             step.plan,
             self._clock(),
-            vault_due=self._reconciler.next_vault_read_at,
+            vault_due=self._reconciler.observer.next_read_at,
             lease=lease_pause,
             login=self._wiring.vault.seconds_until_renewal,
             left=None if end is None else end - self._clock.boot(),
@@ -421,7 +421,7 @@ class Loop:
         """
         if not (step.plan.chains or step.plan.rolling):
             idle = replace(step, plan=replace(step.plan, holds=()))
-            self._reconciler.wait_for_vault(self.seconds_until_next_cycle(idle, deadline))
+            self._reconciler.observer.wait_for_vault(self.seconds_until_next_cycle(idle, deadline))
 
     def _ask_leader_to_read_vault(self, step: CycleResult) -> None:
         """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
@@ -536,9 +536,9 @@ class Loop:
 
     def listening(self) -> AbstractContextManager[None]:
         """Listen to the swarm's events in the background."""
-        follower = self._reconciler.swarm_cache
+        cache = self._reconciler.swarm_cache
         listener = EventListener(
-            lambda: Swarm(self._docker), self._wakeup, self._should_event_wake_loop, follower
+            lambda: Swarm(self._docker), self._wakeup, self._should_event_wake_loop, cache
         )
         return listener.listening()
 

@@ -136,8 +136,14 @@ class OutageLeaseRenewer:
             self._renew_if_due(version)
 
     def _renew_if_due(self, version: SecretVersion) -> None:
+        # Read the role for its TTLs. After an error, Vault's last answer stays in use.
+        source = version.lease_role or version.identity.source
+        if source.leased:
+            view = read_vault_view(self._vault, ReadUnits((source,)), self._clock())
+            answer = view.result_for(source)
+            if source not in self._roles or not isinstance(answer, Unreadable):
+                self._roles[source] = answer
         # The lookup comes right before the renewal: it shows whether a leader has shortened it.
-        self._read_role(version)
         self._look_up_lease(version)
         chains = plan_renewals_in_swarm_outage(version, self._build_decision_context()).chains
         for (action,) in chains:
@@ -165,16 +171,6 @@ class OutageLeaseRenewer:
             pass  # a later round gets the result
         except VaultError as error:
             self._action_log.log_action(Outcome(action, Result.FAILED, str(error)))
-
-    def _read_role(self, version: SecretVersion) -> None:
-        """Read a generation's role for its TTLs; after an error, keep Vault's last answer."""
-        source = version.lease_role or version.identity.source
-        if source.leased:
-            answer = read_vault_view(self._vault, ReadUnits((source,)), self._clock()).result_for(
-                source
-            )
-            if source not in self._roles or not isinstance(answer, Unreadable):
-                self._roles[source] = answer
 
     def _look_up_lease(self, version: SecretVersion) -> None:
         if version.leased and version.leased.is_tracked:
@@ -343,20 +339,20 @@ class SwarmOutageMonitor:
     ) -> None:
         """Renew the leases in ``last_read`` until the swarm answers again. Raises ``Cancelled``."""
 
-        def is_away() -> bool:
+        def is_swarm_unreachable() -> bool:
             is_latest = self._last_swarm_read.last_read is last_read
             return is_latest and self._unreachable_since(RENEW_AFTER_SILENCE) is not None
 
-        writes = BackgroundWrites(vault, stop, is_away)
+        writes = BackgroundWrites(vault, stop, is_swarm_unreachable)
         renewer = OutageLeaseRenewer(
             last_read, self._desired, vault, writes, self._clock, self._log
         )
         began = since + self._clock.boot_offset
         with writes.enabled(lambda: None):
-            while is_away():
+            while is_swarm_unreachable():
                 # A round may take long, so its state is published before and after.
                 self._state = last_read, renewer.outage(began)
-                renewer.renew(is_away)
+                renewer.renew(is_swarm_unreachable)
                 self._state = last_read, renewer.outage(began)
                 self._log_outage()
                 stop.sleep(CHECK_INTERVAL)

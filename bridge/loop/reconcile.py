@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -36,8 +36,6 @@ from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import VaultView
-from bridge.model.versions.source import Source
 from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
 from bridge.observe.vault.requests import read_kv_version_metadata
@@ -84,6 +82,8 @@ class Reconciler:
         knowledge: The previous reconciler's latest read of the swarm.
 
     Attributes:
+        observer: Reads Vault and the swarm.
+        memory: The state that the latest cycle left for the next one.
         outages: Keeps the latest read of the swarm, and renews the leases in it while the swarm is
             unreachable.
     """
@@ -113,14 +113,14 @@ class Reconciler:
             clock=clock,
             unwritten=unwritten,
         )
-        self._observer = Observer(configuration, wiring, clock)
-        self._planning = CyclePlanner(self._desired, self._observer, clock)
+        self.observer = Observer(configuration, wiring, clock)
+        self._planning = CyclePlanner(self._desired, self.observer, clock)
         self._requests = VaultRequestHandler(configuration, wiring, clock, log)
         self._standby_check = StandBy(wiring.vault, wiring.swarm)
         self.outages = SwarmOutageMonitor(
             self._desired, knowledge or LastSwarmRead(), wiring.silent_since, clock, log
         )
-        self._memory = Memory()
+        self.memory = Memory()
         self._reviewed: PlanFile | None = None
         self._decide_by: float | None = None
         self._started_services: set[str] = set()
@@ -129,10 +129,10 @@ class Reconciler:
         )
         self._applier = Applier(
             wiring.vault,
-            CacheInvalidatingSwarm(wiring.swarm, self._observer.swarm.cache),
+            CacheInvalidatingSwarm(wiring.swarm, self.observer.swarm.cache),
             instance=self._desired.instance,
             secrets=self._desired.secrets,
-            look=self._observer.swarm.recent_or_new_full_read,
+            look=self.observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.renew_before_irreversible_write,
             whole=wiring.cancellation.with_grace_period,
             tell=self._record_outcome,
@@ -144,12 +144,7 @@ class Reconciler:
     @property
     def swarm_cache(self) -> SwarmCache:
         """The cached view of the swarm. Events tell it which objects must be read again."""
-        return self._observer.swarm.cache
-
-    @property
-    def next_vault_read_at(self) -> float:
-        """The time at which a cycle must read Vault again, in seconds since the epoch."""
-        return self._observer.next_read_at
+        return self.observer.swarm.cache
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
@@ -159,31 +154,11 @@ class Reconciler:
             wake: Wakes the loop when there is a change.
         """
         with (
-            self._observer.watching(wake),
+            self.observer.watching(wake),
             self._writes.enabled(wake),
             self._requests.watching(wake),
         ):
             yield
-
-    def wait_for_vault(self, seconds: float) -> None:
-        """Wait until every path was read once, for at most ``seconds``."""
-        self._observer.wait_for_vault(seconds)
-
-    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
-        """Return what this bridge has read from Vault, for a command on the same machine.
-
-        Returns None while this bridge does not watch Vault. Safe in any thread.
-
-        Args:
-            timeout: Timeout in seconds for Vault's answers.
-            refresh: The paths and roles that must be read again first.
-        """
-        return self._observer.vault_snapshot(timeout, refresh)
-
-    @property
-    def memory(self) -> Memory:
-        """The state that the latest cycle left for the next one."""
-        return self._memory
 
     def stand_by(self) -> str:
         """Act as a standby: stop polling Vault until this bridge runs a cycle again.
@@ -197,11 +172,11 @@ class Reconciler:
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        self._observer.pause()
+        self.observer.pause()
         self._requests.pause()
         if self.outages.must_standby_read_swarm or self._wiring.swarm.silent_since is not None:
             self._clear_cache_if_docker_did_not_answer()
-            self.outages.record_read(LastRead(swarm=self._observer.swarm.read_changes()))
+            self.outages.record_read(LastRead(swarm=self.observer.swarm.read_changes()))
         else:
             self.outages.record_success()
         return self._standby_check.keep_ready()
@@ -215,14 +190,14 @@ class Reconciler:
         Raises:
             SwarmError: The swarm gives no usable answer.
         """
-        self._wiring.lease.watch_period = self._observer.poll_period
+        self._wiring.lease.watch_period = self.observer.poll_period
         before = self._wiring.lead.leads, self._wiring.lead.leader
         leads = self._wiring.lead.take_or_keep()
         if (leads, self._wiring.lead.leader) != before:
             LifecycleLog(self._log).log_leadership(self._wiring.lead.leader, leads=leads)
         if self._wiring.lead.just_took_over:
-            self._memory = Memory(values=self._applier.values.names)
-            self._observer.clear_cache()
+            self.memory = Memory(values=self._applier.values.names)
+            self.observer.clear_cache()
             self._planning.clear_cache()
             self._auditor.reset_to_swarm_head()
             self._writes.drop_results()
@@ -244,31 +219,23 @@ class Reconciler:
         return cycle.world, cycle.plan
 
     def _plan_from_full_read(self) -> PlannedCycle:
-        world, resolved = self._observer.observe(vault=True)
+        world, resolved = self.observer.observe(vault=True)
         self._planning.clear_cache()
-        if self._does_another_bridge_keep_alias_values():
-            # Otherwise a command would forecast a new credential for each value that it lacks.
-            values = frozenset(version.docker_name for version in world.swarm.versions)
-            self._memory = replace(self._memory, values=values)
-        return self._planning.decide(resolved, world, self._memory)
-
-    def _does_another_bridge_keep_alias_values(self) -> bool:
-        """Return whether another bridge leads, and so has the values for new aliases in memory.
-
-        Vault returns some credentials only once, when it issues them, so only the leader has their
-        values. The result is False if no secret with an alias has such credentials.
-        """
-        are_needed = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
-        if not are_needed or self._wiring.lead.leads:
-            return False
-        holder = read_lease_holder(self._wiring.swarm, self._desired.instance)
-        return holder is not None and holder.leads(self._clock())
+        # Vault returns some credentials only when it issues them, so only the leader has the values
+        # for their aliases. A local command must not forecast a new credential for each.
+        needs_values = any(s.aliases and s.source.is_issued_once for s in self._desired.secrets)
+        if needs_values and not self._wiring.lead.leads:
+            holder = read_lease_holder(self._wiring.swarm, self._desired.instance)
+            if holder is not None and holder.leads(self._clock()):
+                values = frozenset(version.docker_name for version in world.swarm.versions)
+                self.memory = replace(self.memory, values=values)
+        return self._planning.decide(resolved, world, self.memory)
 
     def forecast(self, world: World, plan: Plan) -> Forecast:
         """Return all changes that a plan leads to, including those that later cycles will make."""
         from bridge.decide.preview.forecast import forecast_changes  # noqa: PLC0415 - only for plans
 
-        return forecast_changes(self._desired, world, plan, self._memory, self._clock())
+        return forecast_changes(self._desired, world, plan, self.memory, self._clock())
 
     def restrict_to_reviewed(self, reviewed: PlanFile) -> None:
         """Restrict all further changes to those in a reviewed plan."""
@@ -293,21 +260,19 @@ class Reconciler:
         leads = self.try_to_lead()
         self._adjust_for_clock_jump()
         self._clear_cache_if_docker_did_not_answer()
-        world, resolved = self._observer.observe(vault=vault)
+        world, resolved = self.observer.observe(vault=vault)
         decide_by, self._decide_by = self._decide_by, None
         if leads and decide_by is not None:
             timeout = min(decide_by - self._clock.boot(), self._wiring.lease.seconds_until_due)
-            world, resolved = self._observer.observe_once_all_paths_are_read(world, timeout) or (
+            world, resolved = self.observer.observe_once_all_paths_are_read(world, timeout) or (
                 world,
                 resolved,
             )
-        cycle = self._planning.decide(resolved, world, self._memory)
+        cycle = self._planning.decide(resolved, world, self.memory)
         if leads:
             return self._finish_cycle_as_leader(cycle, vault=vault)
-        return self._finish_cycle_as_standby(cycle)
 
-    def _finish_cycle_as_standby(self, cycle: PlannedCycle) -> CycleResult:
-        """Finish a cycle in which another bridge leads."""
+        # Another bridge leads, so nothing is applied.
         cycle = self._with_reviewed_changes_only(cycle)
         self._schedule_reads_and_save_view(cycle, leads=False)
         self._state_log.log_changes(cycle.plan)
@@ -331,10 +296,10 @@ class Reconciler:
             cycle.world,
             fresh=vault or has_writes_besides_renewals(cycle.plan_without_postponed_actions),
         ):
-            cycle = self._planning.decide_after_full_read(cycle, self._memory)
+            cycle = self._planning.decide_after_full_read(cycle, self.memory)
 
         # Events can be lost and polls can be old, so read again what each write rests on.
-        cycle = self._planning.reread_inputs_before_writes(cycle, self._memory)
+        cycle = self._planning.reread_inputs_before_writes(cycle, self.memory)
         cycle = self._with_reviewed_changes_only(cycle)
         self._schedule_reads_and_save_view(cycle, leads=True)
 
@@ -356,13 +321,16 @@ class Reconciler:
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.field_names = FieldNames(cycle.resolved.desired, world.swarm)
             outcomes = self._applier.apply(due, self._must_not_act)
-            self._observer.invalidate_cache_after_actions(outcomes)
+            self.observer.invalidate_cache_after_actions(outcomes)
             self._copy_new_labels_at_once(outcomes)
         finally:
             self._update_memory(cycle, outcomes)
             self._auditor.finish_cycle()
         if self._reviewed:
-            self._started_services.update(_updated_services(outcomes))
+            for outcome in outcomes:
+                may_have_been_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
+                if may_have_been_sent and isinstance(outcome.action, RollService):
+                    self._started_services.add(outcome.action.service_id)
         return CycleResult(world, plan, outcomes)
 
     def _copy_new_labels_at_once(self, outcomes: Iterable[Outcome]) -> None:
@@ -375,7 +343,7 @@ class Reconciler:
         if any(map(_did_issue_credential_or_quarantine, outcomes)) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
                 self._applier.update_label_copies(
-                    self._observer.swarm.read_changes(), self._must_not_act
+                    self.observer.swarm.read_changes(), self._must_not_act
                 )
 
     def _schedule_reads_and_save_view(self, cycle: PlannedCycle, *, leads: bool) -> None:
@@ -383,7 +351,7 @@ class Reconciler:
 
         If the swarm becomes unreachable, the saved view says which leases to renew.
         """
-        self._observer.schedule_reads(cycle.plan, leads=leads)
+        self.observer.schedule_reads(cycle.plan, leads=leads)
         world, retired = cycle.world, ids_retired_by(cycle.plan_without_postponed_actions)
         self.outages.record_read(
             LastRead(swarm=world.swarm, retired=retired, generations=world.vault.generations)
@@ -403,7 +371,7 @@ class Reconciler:
 
         def read_swarm() -> SwarmView:
             # The evidence sees each request's labels, even if the next request removes them.
-            view = self._observer.swarm.read_all()
+            view = self.observer.swarm.read_all()
             self._auditor.observe(replace(world, swarm=view))
             return view
 
@@ -436,18 +404,18 @@ class Reconciler:
 
         reviewed_world = only_planned.without_unreviewed_versions(world, plan, reviewed)
         if reviewed_world is not world:
-            plan = decide(self._desired, reviewed_world, self._memory, self._clock())
-        context = Context(self._desired, reviewed_world, self._memory, self._clock())
+            plan = decide(self._desired, reviewed_world, self.memory, self._clock())
+        context = Context(self._desired, reviewed_world, self.memory, self._clock())
         plan = only_planned.reviewed_plan(plan, context, reviewed, self._started_services)
         return replace(cycle, plan=plan)
 
     def _update_memory(self, cycle: PlannedCycle, outcomes: tuple[Outcome, ...]) -> None:
-        memory = self._planning.next_memory(cycle, self._memory, outcomes)
+        memory = self._planning.next_memory(cycle, self.memory, outcomes)
         swarm, values = cycle.world.swarm, self._applier.values
         if values.names and not swarm.has_unparsed_objects:
             valid = (v for v in swarm.versions if v.leased and not v.leased.is_retiring_or_invalid)
             values.forget_invalid({version.docker_name for version in valid})
-        self._memory = replace(memory, values=values.names)
+        self.memory = replace(memory, values=values.names)
 
     def _store_problems_for_commands(self, plan: Plan, world: World) -> None:
         """Store in the swarm the problems that only the leader knows, so that commands show them.
@@ -471,8 +439,8 @@ class Reconciler:
         if not shift:
             return
         self._log.warning(Event.CLOCK_SET, seconds=round(shift, 1))
-        self._memory = self._memory.shifted(shift)
-        self._observer.shift_times(shift)
+        self.memory = self.memory.shifted(shift)
+        self.observer.shift_times(shift)
         self._planning.clear_cache()
 
 
@@ -481,11 +449,3 @@ def _did_issue_credential_or_quarantine(outcome: Outcome) -> bool:
     action = outcome.action
     quarantines = isinstance(action, Annotate) and action.quarantine_count > 0
     return outcome.result == Result.DONE and (quarantines or isinstance(action, MintGeneration))
-
-
-def _updated_services(outcomes: Iterable[Outcome]) -> Iterator[str]:
-    """Yield the ids of the services whose update was sent, or may have been."""
-    for outcome in outcomes:
-        was_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
-        if was_sent and isinstance(outcome.action, RollService):
-            yield outcome.action.service_id

@@ -130,8 +130,18 @@ class VaultRequestHandler:
             if self._wiring.must_not_act() or not self._request_log_needs_update(before, latest):
                 break
             log, changes = self._next_request_log_update(view, latest)
-            if log == before or not self._write_request_log(before, log, changes):
+            if log == before:
                 break
+            written = write_state_config_labels(
+                self._wiring.swarm,
+                self._desired.instance,
+                {**changes.put, VAULT_REQUESTS: log.write()},
+                dict.fromkeys(changes.drop),
+                only_if={VAULT_REQUESTS: before.read_from},
+            )
+            if not written:
+                break
+            self._log_new_answer_or_error(before, log)
         return True
 
     def _request_log_needs_update(
@@ -260,20 +270,6 @@ class VaultRequestHandler:
             by=_writer_name(document, number),
             at=timestamp(self._clock()),
         )
-
-    def _write_request_log(
-        self, before: RequestLog, log: RequestLog, changes: LabelChanges
-    ) -> bool:
-        written = write_state_config_labels(
-            self._wiring.swarm,
-            self._desired.instance,
-            {**changes.put, VAULT_REQUESTS: log.write()},
-            dict.fromkeys(changes.drop),
-            only_if={VAULT_REQUESTS: before.read_from},
-        )
-        if written:
-            self._log_new_answer_or_error(before, log)
-        return written
 
     def _log_new_answer_or_error(self, before: RequestLog, log: RequestLog) -> None:
         if log.problem:

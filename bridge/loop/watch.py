@@ -87,16 +87,16 @@ class Observer:
         self._commands: set[tuple[str, object]] = set()
 
     @contextmanager
-    def watching(self, ring: Callable[[], object]) -> Iterator[None]:
+    def watching(self, wake: Callable[[], object]) -> Iterator[None]:
         """Poll Vault and run ``verify`` probes and test logins in threads, until the block exits.
 
         Args:
-            ring: Wakes the loop.
+            wake: Wakes the loop.
         """
         with (
-            self._watcher.watching(ring),
-            self._verifier.watching(ring),
-            self._rechecks.watching(ring),
+            self._watcher.watching(wake),
+            self._verifier.watching(wake),
+            self._rechecks.watching(wake),
         ):
             yield
 
@@ -117,17 +117,17 @@ class Observer:
         """Seconds between two polls of one Vault path, lengthened if ``max_rps`` requires that."""
         return self._watcher.period
 
-    def vault_snapshot(self, patience: float, again: Collection[Source] = ()) -> VaultView | None:
+    def vault_snapshot(self, timeout: float, refresh: Collection[Source] = ()) -> VaultView | None:
         """Return what this bridge has read from Vault, for a command on the same machine.
 
         Returns None while this bridge does not watch Vault. Leases are as of the latest cycle. Safe
         in any thread.
 
         Args:
-            patience: Timeout in seconds for Vault's answers.
-            again: The paths and roles that must be read again first.
+            timeout: Timeout in seconds for Vault's answers.
+            refresh: The paths and roles that must be read again first.
         """
-        view = self._watcher.vault_snapshot(patience, again)
+        view = self._watcher.vault_snapshot(timeout, refresh)
         return replace(view, generations=self._generations) if view else None
 
     @property
@@ -314,11 +314,11 @@ class Observer:
                 case _:
                     pass
 
-    def shift_times(self, by: float) -> None:
-        """Shift all stored times by ``by`` seconds after the wall clock was set."""
+    def shift_times(self, shift: float) -> None:
+        """Shift all stored times by ``shift`` seconds after the wall clock was set."""
         self.swarm.cache.invalidate_all()  # the cached view is dated by the old clock
-        self._lookups.shift_times(by)
-        self._lookups_due += by
+        self._lookups.shift_times(shift)
+        self._lookups_due += shift
 
     def _sources_of_secrets(self, names: Iterable[str]) -> list[Source]:
         wanted = set(names)

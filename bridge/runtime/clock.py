@@ -39,6 +39,9 @@ class Clock:
     Args:
         wall: Returns seconds since the epoch, by the wall clock.
         boot: Returns seconds on a clock that cannot be set.
+
+    Attributes:
+        boot_offset: The offset of this clock from the boot clock, in seconds.
     """
 
     def __init__(
@@ -46,24 +49,19 @@ class Clock:
     ) -> None:
         self._wall = wall
         self.boot = boot
-        self._ahead = self._measure_offset()
+        self.boot_offset = self._measure_offset()
 
     def __call__(self) -> float:
         """Return the current time, in seconds since the epoch."""
-        return self.boot() + self._ahead
-
-    @property
-    def boot_offset(self) -> float:
-        """The offset of this clock from the boot clock, in seconds."""
-        return self._ahead
+        return self.boot() + self.boot_offset
 
     def resynchronize(self) -> float:
         """Resynchronise with the wall clock; return the size of its step, or 0 if it had none."""
         ahead = self._measure_offset()
-        step = ahead - self._ahead
+        step = ahead - self.boot_offset
         if abs(step) < MIN_CLOCK_STEP:
             return 0.0
-        self._ahead = ahead
+        self.boot_offset = ahead
         return step
 
     def _measure_offset(self) -> float:

@@ -37,17 +37,17 @@ class Counters(Generic[E]):
     """Thread-safe counters, one for each outcome.
 
     Args:
-        endings: The enum of outcomes.
+        outcomes: The enum of outcomes.
     """
 
-    def __init__(self, endings: type[E]) -> None:
+    def __init__(self, outcomes: type[E]) -> None:
         self._lock = threading.Lock()
-        self._counts = dict.fromkeys(endings, 0)
+        self._counts = dict.fromkeys(outcomes, 0)
 
-    def add(self, ending: E) -> None:
+    def add(self, outcome: E) -> None:
         """Count one outcome."""
         with self._lock:
-            self._counts[ending] += 1
+            self._counts[outcome] += 1
 
     def counts(self) -> Mapping[E, int]:
         """Return the count of each outcome since the process started."""

@@ -122,8 +122,24 @@ def configure_for_progress_display(
 
 def _configure(stream: Stream, level: int, render: Callable[[], list[Any]]) -> None:
     unfailing = cast("TextIO", _NeverRaisingStream(stream))
+
+    def configure_structlog() -> None:
+        import structlog
+
+        structlog.configure(
+            processors=[
+                lambda _logger, _method, line: {**_identity_fields, **line},
+                structlog.processors.add_log_level,
+                structlog.processors.TimeStamper(fmt="iso", utc=True),
+                *render(),
+            ],
+            wrapper_class=structlog.make_filtering_bound_logger(level),
+            logger_factory=structlog.WriteLoggerFactory(unfailing),
+            cache_logger_on_first_use=False,
+        )
+
     with _lock:
-        _pending_setup[:] = [lambda: _configure_structlog(unfailing, level, render())]
+        _pending_setup[:] = [configure_structlog]
     # The SDKs never log responses, and log requests only if that is enabled.
     logging.basicConfig(level=logging.ERROR, stream=unfailing, force=True)
 
@@ -131,10 +147,6 @@ def _configure(stream: Stream, level: int, render: Callable[[], list[Any]]) -> N
 def add_instance_and_bridge_to_logs(instance: str, bridge: str) -> None:
     """Add ``instance`` and ``bridge`` to every later log line, in all threads."""
     _identity_fields.update(instance=instance, bridge=bridge)
-
-
-def _add_instance_and_bridge_fields(_logger: object, _method: str, line: Any) -> Any:
-    return {**_identity_fields, **line}
 
 
 class Log(Protocol):
@@ -214,19 +226,3 @@ def _drop_or_flatten_evidence(_logger: object, _method: str, line: Any) -> Any:
 
 _TEXT_FIELDS = ("secret", "service", "version", "former", "command", "name", "reason", "message")
 """The fields of a record, and of its ``asked_by``, that the text format shows."""
-
-
-def _configure_structlog(stream: TextIO, level: int, renderers: list[Any]) -> None:
-    import structlog
-
-    structlog.configure(
-        processors=[
-            _add_instance_and_bridge_fields,
-            structlog.processors.add_log_level,
-            structlog.processors.TimeStamper(fmt="iso", utc=True),
-            *renderers,
-        ],
-        wrapper_class=structlog.make_filtering_bound_logger(level),
-        logger_factory=structlog.WriteLoggerFactory(stream),
-        cache_logger_on_first_use=False,
-    )

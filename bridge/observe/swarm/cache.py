@@ -311,17 +311,10 @@ def _services_awaiting_retry_for_verdict(view: SwarmView, instance: str) -> set[
 
 
 def _services_that_may_fail_soon(view: SwarmView, instance: str) -> frozenset[str]:
-    return recently_rotated_services(view, instance) | _services_failing_on_former_versions(
-        view, instance
-    )
-
-
-def _services_failing_on_former_versions(view: SwarmView, instance: str) -> set[str]:
-    """Return the ids of the services whose tasks have ended lately, and lack the newest version.
-
-    They wait for no place while they are down, and each full read may miss those seconds.
-    """
-    ids = set()
+    """Return the ids of the services that were rotated lately, or fail on an older version."""
+    # A service that is down gets its update without waiting for its turn. Full reads alone may miss
+    # the seconds in which it is down.
+    failing = set()
     for version in view.versions:
         if (
             version.instance != instance
@@ -330,8 +323,8 @@ def _services_failing_on_former_versions(view: SwarmView, instance: str) -> set[
             continue
         for service in view.services_by_secret.get(version.id, ()):
             if view.health_of(service, view.as_of).recent_failures:
-                ids.add(service.id)
-    return ids
+                failing.add(service.id)
+    return recently_rotated_services(view, instance) | failing
 
 
 def recently_rotated_services(view: SwarmView, instance: str) -> frozenset[str]:

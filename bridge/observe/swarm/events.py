@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable, Generator, Mapping
-from typing import Any, Protocol
+from typing import Any
 
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.leadership import leader_lease_config_name
-from bridge.model.reporting.events import Event as Told
+from bridge.model.reporting.events import Event as LogEvent
+from bridge.observe.swarm.cache import SwarmCache
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
@@ -29,19 +30,6 @@ def is_leader_lease_event(event: Event, instance: str) -> bool:
     return event.get("Type") == "config" and attributes.get("name") == name
 
 
-class EventHandler(Protocol):
-    """Receives the events of the stream."""
-
-    def opened(self) -> None:
-        """Handle the opening of a stream, which does not contain earlier events."""
-
-    def closed(self) -> None:
-        """Handle the closing of the stream."""
-
-    def heard(self, event: Event) -> None:
-        """Handle one event."""
-
-
 class EventListener:
     """Listens to the swarm's events in a background thread, which survives every error.
 
@@ -49,7 +37,7 @@ class EventListener:
         connect: Opens a connection to listen on; called again after each error.
         wakeup: Signalled for each relevant event.
         is_relevant: Returns whether an event should wake the loop.
-        follower: Gets each event before the wakeup, and learns when a stream opens and closes.
+        cache: Gets each event before the wakeup, and learns when a stream opens and closes.
     """
 
     def __init__(
@@ -57,14 +45,14 @@ class EventListener:
         connect: Callable[[], Swarm],
         wakeup: Wakeup,
         is_relevant: Callable[[Event], bool],
-        follower: EventHandler | None = None,
+        cache: SwarmCache,
     ) -> None:
         self._connect = connect
         self._wakeup = wakeup
         self._is_relevant = is_relevant
-        self._handler = follower
+        self._cache = cache
         self._finished = threading.Event()
-        self._reported: type[Exception] | None = None
+        self._logged_error_type: type[Exception] | None = None
         self._log = logger()
 
     @contextlib.contextmanager
@@ -82,7 +70,9 @@ class EventListener:
             try:
                 opened = self._consume_stream()
             except Exception as error:  # noqa: BLE001 - without events, changes are seen late
-                self._log_error(error)
+                if self._logged_error_type is not type(error):
+                    self._log.error(LogEvent.EVENTS_FAILED, error=describe_traceback(error))
+                self._logged_error_type = type(error)
                 opened = False
             tries = 1 if opened else tries + 1
             self._finished.wait(backoff_delay(tries, SHORTEST_PAUSE, LONGEST_PAUSE))
@@ -93,8 +83,11 @@ class EventListener:
         connection = self._connect()
         try:
             for event in connection.events():
-                self._notify_handler(event, first=not opened)
-                opened, self._reported = True, None
+                if not opened:
+                    self._cache.opened()
+                if event:  # the first event is empty
+                    self._cache.heard(event)
+                opened, self._logged_error_type = True, None
                 if self._finished.is_set():
                     break
                 if self._is_relevant(event):
@@ -102,36 +95,12 @@ class EventListener:
         except SwarmUnreachable:
             pass  # the next read of the swarm reports it
         except NotGranted as error:
-            self._log_events_forbidden_once(error)
+            # No read of the swarm would reveal this, so it is logged here, once.
+            if self._logged_error_type is not NotGranted:
+                message = f"{error}; what others do is seen with the next look only"
+                self._log.warning(LogEvent.EVENTS_NOT_GRANTED, message=message)
+            self._logged_error_type = NotGranted
         finally:
-            if self._handler:
-                self._handler.closed()
+            self._cache.closed()
             connection.close()
         return opened
-
-    def _notify_handler(self, event: Event, *, first: bool) -> None:
-        """Notify the follower; the first event signals an open stream, and may be empty."""
-        if self._handler is None:
-            return
-        if first:
-            self._handler.opened()
-        if event:
-            self._handler.heard(event)
-
-    def _log_events_forbidden_once(self, error: NotGranted) -> None:
-        """Log once that the bridge may not listen, which no read of the swarm would reveal."""
-        if self._reported is not NotGranted:
-            self._log.warning(
-                Told.EVENTS_NOT_GRANTED,
-                message=f"{error}; what others do is seen with the next look only",
-            )
-        self._reported = NotGranted
-
-    def _log_error(self, error: Exception) -> None:
-        """Log an unexpected error, unless its type equals that of the previous one."""
-        if self._reported is not type(error):
-            self._log.error(
-                Told.EVENTS_FAILED,
-                error=describe_traceback(error),
-            )
-        self._reported = type(error)

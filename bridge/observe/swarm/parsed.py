@@ -10,7 +10,7 @@ _Json = Mapping[str, Any]
 
 
 class ParseCache:
-    """The objects of the latest full read, each with the marks of its last write."""
+    """The parsed objects of the latest full read, each with the fields that show a change."""
 
     def __init__(self) -> None:
         self._previous: dict[str, tuple[object, object]] = {}
@@ -24,7 +24,10 @@ class ParseCache:
         """Return ``parse`` with this cache before it."""
 
         def parse_if_written(raw: _Json) -> _T:
-            stamp = _fields_that_reveal_a_change(raw)
+            # The index alone can miss a change: a restored swarm uses indexes again, and the engine
+            # counts a service's tasks without a write.
+            desired_tasks = (raw.get("ServiceStatus") or {}).get("DesiredTasks")
+            stamp = raw["Version"]["Index"], raw.get("UpdatedAt"), desired_tasks
             entry = self._previous.pop(raw["ID"], None)
             if entry is None or entry[0] != stamp:
                 entry = stamp, parse(raw)
@@ -32,12 +35,3 @@ class ParseCache:
             return cast("_T", entry[1])
 
         return parse_if_written
-
-
-def _fields_that_reveal_a_change(raw: _Json) -> object:
-    """Return the fields of which one changes whenever the object does.
-
-    A restored swarm uses indexes again, and the engine counts a service's tasks without a write.
-    """
-    desired_tasks = (raw.get("ServiceStatus") or {}).get("DesiredTasks")
-    return raw["Version"]["Index"], raw.get("UpdatedAt"), desired_tasks

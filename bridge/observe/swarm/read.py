@@ -156,7 +156,8 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
     )
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
     tasks = _mark_tasks_lost_in_reboot(tasks, task_ids_lost_in_reboot(tasks))
-    all_nodes = _parse_nodes_if_all_valid(raw_nodes)
+    valid_nodes, invalid_nodes = _parse_each("node", raw_nodes, _parse_node_without_address)
+    all_nodes = () if invalid_nodes else tuple(sorted(valid_nodes, key=lambda node: node.id))
     tasks = _mark_tasks_on_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_parse_secret, instance=instance))
@@ -217,8 +218,12 @@ def refresh_observation(
             refreshed = _refresh_state_config(swarm, refreshed, instance)
     except PARSE_ERRORS:
         return None
-    if refreshed and _any_service_uses_unknown_secret(refreshed, refresh.services):
+    if refreshed is None:
         return None
+    for service_id in refresh.services:
+        service = refreshed.view.service_by_id.get(service_id)
+        if service and not service.secret_ids <= refreshed.indexes.keys():
+            return None  # the creation of one of its Docker secrets was missed
     return refreshed
 
 
@@ -226,17 +231,6 @@ def _has_same_nodes(swarm: Swarm, observation: SwarmObservation) -> bool:
     raws = swarm.nodes()
     down = {node for node, is_down in map(_node_id_and_is_down, raws) if is_down}
     return down == observation.down and scheduler_inputs_hash(raws) == observation.view.nodes
-
-
-def _any_service_uses_unknown_secret(
-    observation: SwarmObservation, service_ids: Collection[str]
-) -> bool:
-    """Return whether a spec names a Docker secret that the view lacks, though it exists."""
-    for service_id in service_ids:
-        service = observation.view.service_by_id.get(service_id)
-        if service and not service.secret_ids <= observation.indexes.keys():
-            return True
-    return False
 
 
 def _refresh_services(
@@ -328,7 +322,11 @@ def _with_secrets_and_removed_versions(
     names: Collection[str | None],
     existing_ids: Collection[str],
 ) -> SwarmView:
-    """Return the view with other Docker secrets, and the removed versions of some found anew."""
+    """Return the view with these Docker secrets.
+
+    Removed versions are known from the copies of their labels. They are derived again for the
+    secrets in ``names``.
+    """
     siblings = []
     for secret in [each for each in secrets.values() if each.labels.get(SECRET) in names]:
         if secret.removed:
@@ -366,7 +364,10 @@ def _with_refreshed_services(
 
 def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
     """Return the parts of a view that come from the state config."""
-    labels = _state_config_labels(config)
+    labels = None
+    if config is not None:
+        with suppress(*PARSE_ERRORS):  # a damaged state config counts as missing
+            labels = _parse_labels(config["Spec"].get("Labels"))
     state = labels or {}
     return {
         "has_state": labels is not None,
@@ -441,24 +442,9 @@ def _version_index(raw: Json) -> int:
     return index
 
 
-def _state_config_labels(config: Json | None) -> Mapping[str, str] | None:
-    """Read the state config's labels; None if it is gone or damaged, which has the same effect."""
-    if config is None:
-        return None
-    try:
-        return _parse_labels(config["Spec"].get("Labels"))
-    except PARSE_ERRORS:
-        return None
-
-
 def _node_id_and_is_down(raw: Json) -> tuple[str, bool]:
     """Return a node's id, and whether it is down."""
     return _interned_string(raw["ID"]), _interned_string(raw["Status"]["State"]) == "down"
-
-
-def _parse_nodes_if_all_valid(raws: Iterable[Json]) -> tuple[Node, ...]:
-    nodes, unread = _parse_each("node", raws, _parse_node_without_address)
-    return () if unread else tuple(sorted(nodes, key=lambda node: node.id))
 
 
 def _parse_node_without_address(raw: Json) -> Node:
@@ -524,11 +510,13 @@ def _parse_service(raw: Json) -> Service | None:
     restart = policy.get("Condition")
     config, labels = spec.get("UpdateConfig") or {}, _parse_labels(spec.get("Labels"))
     hashes, other_hashes = _template_hashes_of(spec)
+    kind = _service_mode(spec)
+    container = spec["TaskTemplate"]["ContainerSpec"]
     return Service(
         id=_interned_string(raw["ID"]),
         name=_interned_string(spec["Name"]),
         index=index,
-        kind=_service_mode(spec),
+        kind=kind,
         references=tuple(_parse_secret_references(spec)),
         previous=frozenset(ref.secret_id for ref in _parse_secret_references(previous))
         if previous
@@ -554,15 +542,14 @@ def _parse_service(raw: Json) -> Service | None:
         asks=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _has_health_check_or_published_port(spec),
         restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
-        always_restarts=_restarts_after_exit_code_zero(spec, restart),
+        # For a job, Swarm takes the condition `any` as on-failure.
+        always_restarts=kind != ServiceMode.JOB and restart not in ("none", "on-failure"),
         looks_like_server=_has_health_check_or_published_port(spec),
-        unhealthy_after=seconds_until_health_check_fails(spec["TaskTemplate"]["ContainerSpec"]),
-        may_be_unhealthy_after=seconds_until_any_health_check_fails(
-            spec["TaskTemplate"]["ContainerSpec"]
-        ),
-        probe_interval=probe_interval(spec["TaskTemplate"]["ContainerSpec"]),
-        first_probe_delay=first_probe_delay(spec["TaskTemplate"]["ContainerSpec"]),
-        start_period=start_period(spec["TaskTemplate"]["ContainerSpec"]),
+        unhealthy_after=seconds_until_health_check_fails(container),
+        may_be_unhealthy_after=seconds_until_any_health_check_fails(container),
+        probe_interval=probe_interval(container),
+        first_probe_delay=first_probe_delay(container),
+        start_period=start_period(container),
         restart_risks=restart_risks_of(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
@@ -604,11 +591,6 @@ def _was_last_update_forced(spec: Json, previous: Json) -> bool:
 
 def _force_update_counter(spec: Json) -> int:
     return int((spec.get("TaskTemplate") or {}).get("ForceUpdate") or 0)
-
-
-def _restarts_after_exit_code_zero(spec: Json, condition: str | None) -> bool:
-    """Return whether exit code 0 restarts a task. For a job, Swarm takes ``any`` as on-failure."""
-    return _service_mode(spec) != ServiceMode.JOB and condition not in ("none", "on-failure")
 
 
 def _has_health_check_or_published_port(spec: Json) -> bool:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
 from bridge.errors import NotFound, SwarmRefused
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
-from bridge.observe.swarm.cache import ObjectsToRefresh, SwarmCache, SwarmObservation
+from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.parsed import ParseCache
 from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
 from bridge.runtime.clock import Clock
@@ -60,7 +61,10 @@ class SwarmWatcher:
             SwarmUnreachable: The swarm gives no usable answer.
         """
         partial_read = self.cache.begin_read(self._clock.boot())
-        observation = self._try_to_refresh_objects(*partial_read) if partial_read else None
+        observation = None
+        if partial_read:
+            with suppress(NotFound, SwarmRefused):  # a service was removed in the meantime
+                observation = refresh_observation(self._swarm, *partial_read, self._instance)
         if observation is None:
             return self.read_all()
         self.cache.store(observation)
@@ -110,12 +114,3 @@ class SwarmWatcher:
         self._full_read_ended = self._clock.boot()
         self.full_read_took = self._full_read_ended - now
         return self.cache.view
-
-    def _try_to_refresh_objects(
-        self, observation: SwarmObservation, refresh: ObjectsToRefresh
-    ) -> SwarmObservation | None:
-        """Read some objects again; return None if a full read is needed."""
-        try:
-            return refresh_observation(self._swarm, observation, refresh, self._instance)
-        except (NotFound, SwarmRefused):
-            return None  # a service was removed in the meantime

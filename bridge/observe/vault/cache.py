@@ -158,9 +158,12 @@ class VaultAnswers:
         )
 
     def changed_sources(self, answers: AnswersBySource) -> list[Source]:
-        """Return the sources for which these answers, not yet stored, differ from the cache."""
+        """Return the paths and roles, but not the trees, whose answers differ from the cache."""
         return [
-            s for s, answer in answers.items() if _has_answer_changed(answer, self._answers.get(s))
+            source
+            for source, answer in answers.items()
+            if not isinstance(answer, PathList)
+            and _has_answer_changed(answer, self._answers.get(source))
         ]
 
     def was_read_since(self, source: Source, since: float) -> bool:
@@ -179,19 +182,17 @@ class VaultAnswers:
             retry_at: When Vault will be retried, in seconds since the epoch.
         """
         if self._cached_view is None or self._cached_view[0] != (ahead, retry_at):
-            self._cached_view = (ahead, retry_at), self._build_view(ahead, retry_at)
+            down = self.down
+            answers = dict.fromkeys(self._followed, down) if down else self._answers
+            view = VaultView(
+                as_of=self._latest_sent_at + ahead,
+                # A merge reuses the keys' hashes, which are slow to compute.
+                paths={**self._followed, **answers},
+                again=retry_at,
+                asked={} if down else {source: at + ahead for source, at in self._sent_at.items()},
+            )
+            self._cached_view = (ahead, retry_at), view
         return self._cached_view[1]
-
-    def _build_view(self, ahead: float, retry_at: float | None) -> VaultView:
-        down = self.down
-        # A merge reuses the keys' hashes, which are slow to compute.
-        answers = dict.fromkeys(self._followed, down) if down else self._answers
-        return VaultView(
-            as_of=self._latest_sent_at + ahead,
-            paths={**self._followed, **answers},
-            again=retry_at,
-            asked={} if down else {source: at + ahead for source, at in self._sent_at.items()},
-        )
 
     def _store_answer(
         self, source: Source, answer: Document | Unreadable, started: float, now: float

@@ -104,16 +104,14 @@ class PollPeriods:
             Retries and hold-backs scale with it.
         urgent: The period of single static roles.
         lookups: The period of lease look-ups.
-        rps: The resulting requests per second.
         longest: The period of KV paths and role definitions; ``period`` if there are none.
-        parts: The requests that make up ``rps``.
+        parts: The periodic requests, by their purpose.
     """
 
     period: float
     brisk: float
     urgent: float
     lookups: float
-    rps: float
     longest: float = 0.0
     parts: tuple[PollLoadShare, ...] = ()
 
@@ -154,7 +152,6 @@ def poll_periods_for(load: PollLoad, settings: Settings) -> PollPeriods:
         brisk=shortest,
         urgent=urgent,
         lookups=lookups,
-        rps=sum(part.requests / part.period for part in parts),
         longest=longest,
         parts=tuple(part for part in parts if part.requests),
     )

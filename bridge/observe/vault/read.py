@@ -143,10 +143,10 @@ def look_up_generation(
         elsewhere = Unknown(Reason.UNMAPPED, message)
         return GenerationView(now, elsewhere, elsewhere)
     if expires:
-        lookup_result = _lookup_result_or_unknown(
+        certificate = _lookup_result_or_unknown(
             lambda: _look_up_certificate(vault, version, leased, now, polled)
         )
-        return GenerationView(now, lookup_result, lookup_result)
+        return GenerationView(now, certificate, certificate)
     lease = _look_up_lifetime(lambda: vault.leases.lease(leased.lease), now)
     if isinstance(lease, Unknown):
         return GenerationView(now, lease, lease)

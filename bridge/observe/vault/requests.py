@@ -41,7 +41,11 @@ def read_kv_version_metadata(vault: Vault, path: Source) -> KvDocument:
 
 
 def _allows_immediate_reread(latest: KvDocument | VaultError | None) -> bool:
-    """After an outage, a new version may be seen before the retry would find its pause."""
+    """Return whether the path may be read before its next poll or retry is due.
+
+    That is allowed after an outage. Otherwise a new version of a secret might be rolled out before
+    the retry finds the request to pause it.
+    """
     if isinstance(latest, VaultUnreachable):
         return not latest.retry_after
     return not isinstance(latest, VaultError)
@@ -115,7 +119,14 @@ class RequestPathWatcher:
             except Exception as error:  # noqa: BLE001 - polling must survive any error
                 logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 answer = VaultUnreachable("the read has failed")
-            if self._finish_read(answer, began):
+            with self._changed:
+                is_news = repr(answer) != repr(self._latest)
+                self._latest, self._latest_began, self._reading_since = answer, began, None
+                if isinstance(answer, VaultError):
+                    retry_after = getattr(answer, "retry_after", 0.0)
+                    self._due = boot_clock() + max(REQUEST_READ_RETRY_SECONDS, retry_after)
+                self._changed.notify_all()
+            if is_news:
                 wake()
         vault.disconnect()
 
@@ -129,18 +140,6 @@ class RequestPathWatcher:
                     return now
                 self._changed.wait(self._due - now if self._active else None)
         return None
-
-    def _finish_read(self, answer: KvDocument | VaultError, began: float) -> bool:
-        """Keep an answer; return whether it differs from the previous one."""
-        with self._changed:
-            is_news = repr(answer) != repr(self._latest)
-            self._latest, self._latest_began, self._reading_since = answer, began, None
-            if isinstance(answer, VaultError):
-                self._due = boot_clock() + max(
-                    REQUEST_READ_RETRY_SECONDS, getattr(answer, "retry_after", 0.0)
-                )
-            self._changed.notify_all()
-        return is_news
 
     def _read(self, vault: Vault) -> KvDocument | VaultError:
         try:

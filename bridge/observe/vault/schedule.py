@@ -37,6 +37,7 @@ class VaultSchedule:
         at_rest: A longer period for all units but static roles.
 
     Attributes:
+        period: Seconds between two requests for the same unit, without errors and ``at_rest``.
         is_vault_unavailable: Whether Vault as a whole is unavailable.
         resumes_at: The time of the next attempt while Vault is unavailable.
     """
@@ -52,7 +53,7 @@ class VaultSchedule:
     ) -> None:
         self.is_vault_unavailable = False
         self.resumes_at = 0.0
-        self._period, self._fast_period = period, brisk or period
+        self.period, self._fast_period = period, brisk or period
         self._at_rest = at_rest
         self._repeat_at: dict[ReadUnit, float] = {}
         self._offset = offset
@@ -61,16 +62,9 @@ class VaultSchedule:
         self._not_before = 0.0
         self._rebuild(units, {})
 
-    @property
-    def period(self) -> float:
-        """Seconds between two requests for the same unit, without errors and ``at_rest``."""
-        return self._period
-
     def period_of(self, unit: ReadUnit) -> float:
         """Return the seconds between two requests for this unit, without errors."""
-        return (
-            max(self._period, self._at_rest) if is_polled_slower_when_idle(unit) else self._period
-        )
+        return max(self.period, self._at_rest) if is_polled_slower_when_idle(unit) else self.period
 
     @property
     def count(self) -> int:
@@ -115,7 +109,11 @@ class VaultSchedule:
             self.make_all_due(started)
         number, repeat_at = self._unit_of.get(unit.sources[0]), self._repeat_at.pop(unit, started)
         if number is not None and self._units[number] is unit:
-            due = max(self._next_poll_time(number, started), started + pause)
+            # The unit's next slot that is at least half a brisk period after the request.
+            period = self.period_of(unit)
+            slot = (self._offset + number / len(self._units)) % 1.0 * period
+            periods = (started + self._fast_period / 2 - slot) // period + 1
+            due = max(slot + periods * period, started + pause)
             self._set_due_time(number, min(due, repeat_at) if repeat_at > started else due)
 
     def record_outage(self, unit: ReadUnit, now: float, retry_after: float) -> None:
@@ -196,7 +194,7 @@ class VaultSchedule:
             for numbers in (self._wanted, self._preferred)
         )
         in_flight = {id(unit) for n, unit in enumerate(self._units) if n not in self._due}
-        self._period, self._fast_period = period, brisk or period
+        self.period, self._fast_period = period, brisk or period
         self._rebuild(units, due, in_flight)
         self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
         self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
@@ -224,13 +222,6 @@ class VaultSchedule:
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
         return self._heap[0][1] if self._heap else None
-
-    def _next_poll_time(self, number: int, started: float) -> float:
-        """Return the time of a unit's next slot, at least half a brisk period after a request."""
-        period = self.period_of(self._units[number])
-        slot = (self._offset + number / len(self._units)) % 1.0 * period
-        periods = (started + self._fast_period / 2 - slot) // period + 1
-        return slot + periods * period
 
     def _set_due_time(self, number: int, when: float) -> None:
         self._due[number] = when
@@ -272,7 +263,7 @@ def seconds_between_tree_listings(
 
     Args:
         requests: Number of requests that all listings take.
-        units: As for ``watch_period``, which returned the period.
+        units: As for ``poll_period_per_path``, which returned the period.
     """
     most = max_rps * MAX_POLL_SHARE_OF_RPS
     return requests / max(most - units / period, most / 3)

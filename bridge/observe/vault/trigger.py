@@ -69,20 +69,16 @@ class TriggerReader:
         written = [_paths_named_in_trigger_version(newest)]
         complete = 0 < version - self._version <= MAX_VERSIONS_PER_POLL
         if complete:
-            written += (
-                self._paths_named_in_missed_version(vault, n)
-                for n in range(self._version + 1, version)
-            )
+            for missed in range(self._version + 1, version):
+                try:
+                    document = vault.kv.read_version(path, missed)
+                except VaultRefused:
+                    document = {}  # it names no path, and so stands for all
+                written.append(_paths_named_in_trigger_version(document))
         self._version, self._created = version, created
         return WritesToTriggerPath(
             created, frozenset().union(*written), not (complete and all(written))
         )
-
-    def _paths_named_in_missed_version(self, vault: Vault, version: int) -> set[str]:
-        try:
-            return _paths_named_in_trigger_version(vault.kv.read_version(self._path, version))
-        except VaultRefused:
-            return set()
 
 
 @dataclass(frozen=True, slots=True)

@@ -304,27 +304,22 @@ class VaultWatcher:
             if not self._active:
                 self._active = True
                 self._changed.notify_all()
-            if self._threads_running:
-                timeout = self._first_read_timeout
-                self._first_read_timeout = 0.0  # later cycles act on the answers they have
-                self._wait_until_all_sources_answered(timeout, stopping)
-                return
-        self.read_all_due()
+        if self._threads_running:
+            timeout = self._first_read_timeout
+            self._first_read_timeout = 0.0  # later cycles act on the answers they have
+            self.wait_until_all_paths_are_read(timeout, stopping)
+        else:
+            self.read_all_due()
 
     def wait_until_all_paths_are_read(self, seconds: float, stopping: Callable[[], bool]) -> None:
         """Wait until the threads have read every path once, for at most ``seconds``."""
         with self._changed:
-            self._wait_until_all_sources_answered(seconds, stopping)
-
-    def _wait_until_all_sources_answered(
-        self, seconds: float, stopping: Callable[[], bool]
-    ) -> None:
-        deadline = self._clock.boot() + seconds
-        while not self._answers.has_all_answers and not stopping():
-            remaining = deadline - self._clock.boot()
-            if remaining <= 0:
-                break
-            self._answered.wait(min(remaining, _STOP_CHECK_SECONDS))
+            deadline = self._clock.boot() + seconds
+            while not self._answers.has_all_answers and not stopping():
+                remaining = deadline - self._clock.boot()
+                if remaining <= 0:
+                    break
+                self._answered.wait(min(remaining, _STOP_CHECK_SECONDS))
 
     def set_sources(self, sources: tuple[Source, ...]) -> bool:
         """Change the watched sources; return whether answers for some of them are missing.
@@ -416,29 +411,23 @@ class VaultWatcher:
                 if self._answers.release(now):
                     self._wake()
                 self._retry_folder_listings_if_due(now)
-                self._slow_down_if_rate_limited(now)
+                # Slow down if any request of this bridge was answered with 429.
+                if self._throttle.record_rate_limit(self._rate_limited(), now):
+                    self._schedule.pause_until(now + PAUSE)
+                    message = f"each path is read every {self.period:.0f}s for now"
+                    self._log.warning(Event.VAULT_THROTTLED, message=message)
                 due = threading.TIMEOUT_MAX  # while paused, only ``resume`` resumes polling
                 if self._active:
                     due = self._schedule.next_due_at() + delay
                 if due <= now and (unit := self._schedule.take_due_unit(now)):
-                    self._throttle_after_request(now)
+                    # Keep the next request at the distance that a 429 has imposed.
+                    self._throttle.record_poll(now)
+                    if gap := self._throttle.min_poll_gap(now):
+                        self._schedule.pause_until(now + gap)
                     return unit
                 wait_until = min(due, self._answers.release_at)
                 self._changed.wait(min(wait_until - now, threading.TIMEOUT_MAX))
         return None
-
-    def _throttle_after_request(self, now: float) -> None:
-        """Count a request, and keep the next one at the distance that a 429 has imposed."""
-        self._throttle.record_poll(now)
-        if gap := self._throttle.min_poll_gap(now):
-            self._schedule.pause_until(now + gap)
-
-    def _slow_down_if_rate_limited(self, now: float) -> None:
-        """Slow down if any request of this bridge was answered with 429."""
-        if self._throttle.record_rate_limit(self._rate_limited(), now):
-            self._schedule.pause_until(now + PAUSE)
-            message = f"each path is read every {self.period:.0f}s for now"
-            self._log.warning(Event.VAULT_THROTTLED, message=message)
 
     def _poll_trigger(self, finished: threading.Event, reader: trigger.TriggerReader) -> None:
         vault = self._session_for_thread()
@@ -514,7 +503,10 @@ class VaultWatcher:
             self._schedule_next_read(unit, answers, started, now)
             answers_trigger = self._trigger_writes.close_completed(self._answers.was_read_since)
             wakes = is_news or answers_trigger
-            if not wakes and self._should_wake_loop_for_first_answers(now):
+            # Paths that are read for the first time share one cycle: the loop is woken at
+            # intervals, and once more when the last answer has arrived.
+            is_due = self._answers.has_all_answers or now - self._woken_at >= FIRST_READ_WAKEUP_GAP
+            if not wakes and not self._first_read_announced and is_due:
                 wakes = True
                 self._woken_at = now
                 self._first_read_announced = self._answers.has_all_answers
@@ -523,52 +515,30 @@ class VaultWatcher:
         if wakes:
             self._wake()
 
-    def _should_wake_loop_for_first_answers(self, now: float) -> bool:
-        """Return whether to wake the loop for paths that were read for the first time."""
-        if self._first_read_announced:
-            return False  # the loop was woken once every path had an answer
-        if self._answers.has_all_answers:
-            return True  # the last missing answer has arrived
-        # one cycle for many answers, not one for each
-        return now - self._woken_at >= FIRST_READ_WAKEUP_GAP
-
     def _store_answers(
         self, unit: ReadUnit, answers: AnswersBySource, started: float, *, up: bool
     ) -> bool:
         """Store the answers of one unit; return whether they should wake the loop."""
         now = self._clock.boot()
-        changed = self._changed_paths(answers)
+        changed = self._answers.changed_sources(answers)
         held_back_before = 0
         if changed:
             held_back_before = self._answers.held_back_count  # counting is too slow for every poll
         is_news = self._answers.store(answers, started, now, up=up)
-        if changed:
-            self._poll_faster_after_change(changed, held_back_before, now)
+        if changed and self._settings.poll_interval is None:  # a configured interval is kept
+            self._recent.add(changed, now)
+            # Slowed polls would not come upon a second change while the first is held back.
+            enough = 1 if self.polls_slower_at_rest else 2
+            if held_back_before < enough <= self._answers.held_back_count:
+                # A restore or a new policy? Read every path before the hold-back expires.
+                self._schedule.read_by(self._sources, now, first=False)
+                self._changed.notify_all()
         if not self._trigger_named.isdisjoint(unit):
             # Whoever wrote the trigger is waiting for this path, so nothing is held back.
             self._trigger_named.difference_update(unit)
             if self._answers.release(inf):
                 is_news = True
         return is_news
-
-    def _changed_paths(self, answers: AnswersBySource) -> list[Source]:
-        """Return the paths and roles, but not the trees, whose answers differ from the cache."""
-        changed = self._answers.changed_sources(answers)
-        return [source for source in changed if not isinstance(answers[source], PathList)]
-
-    def _poll_faster_after_change(
-        self, changed: list[Source], held_back_before: int, now: float
-    ) -> None:
-        """Poll changed paths more often, and read all paths if the change may be one of many."""
-        if self._settings.poll_interval is not None:
-            return  # a configured interval is kept
-        self._recent.add(changed, now)
-        # Slowed polls would not come upon a second change while the first is held back.
-        enough = 1 if self.polls_slower_at_rest else 2
-        if held_back_before < enough <= self._answers.held_back_count:
-            # A restore or a new policy? Read every path before the hold-back expires.
-            self._schedule.read_by(self._sources, now, first=False)
-            self._changed.notify_all()
 
     def _schedule_next_read(
         self, unit: ReadUnit, answers: AnswersBySource, started: float, now: float
@@ -577,7 +547,15 @@ class VaultWatcher:
         if self._answers.down:
             self._schedule.record_outage(unit, now, retry_after)
             return
-        self._schedule.record_answer(unit, started, self._min_seconds_until_next_read(answers))
+        pause = 0.0  # only the listing of a tree has a minimum pause
+        if any(isinstance(answer, PathList) for answer in answers.values()):
+            pause = seconds_between_tree_listings(
+                self._answers.extra_list_requests,
+                self._schedule.count,
+                self._schedule.period,
+                self._max_rps,
+            )
+        self._schedule.record_answer(unit, started, pause)
         if retry_after:
             # the request to wait applies to all paths
             self._schedule.pause_until(now + retry_after)
@@ -613,17 +591,6 @@ class VaultWatcher:
         if period is not None and period < self._schedule.period_of(unit):
             self._schedule.read_by(unit, started + period, first=False)
             self._changed.notify_all()
-
-    def _min_seconds_until_next_read(self, answers: AnswersBySource) -> float:
-        """Return the fewest seconds until a unit's next read; only listings have a minimum."""
-        if not any(isinstance(answer, PathList) for answer in answers.values()):
-            return 0.0
-        return seconds_between_tree_listings(
-            self._answers.extra_list_requests,
-            self._schedule.count,
-            self._schedule.period,
-            self._max_rps,
-        )
 
     def _schedule_sources_separately(
         self, unit: ReadUnit, reason: UnbatchedReason, started: float

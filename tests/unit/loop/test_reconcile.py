@@ -234,7 +234,7 @@ def test_vault_is_read_when_due_or_requested(scene: _Scene) -> None:
     assert scene.vault.asked == reads
     scene.bridge.step(vault=True)
     assert scene.vault.asked == reads + 1
-    scene.clock.now = scene.bridge.next_vault_read_at
+    scene.clock.now = scene.bridge.observer.next_read_at
     scene.bridge.step()
     assert scene.vault.asked == reads + 2
 
@@ -258,7 +258,7 @@ def test_regained_leadership_drops_cached_state(scene: _Scene) -> None:
     scene.bridge.step()
     scene.other.release()
     reads = scene.vault.asked
-    assert scene.bridge.next_vault_read_at > scene.clock()
+    assert scene.bridge.observer.next_read_at > scene.clock()
     assert scene.bridge.try_to_lead()
     scene.bridge.step()
     assert scene.vault.asked == reads + 2  # once more before the update
@@ -278,10 +278,10 @@ def test_plan_changes_nothing_and_confirms_a_missing_path(scene: _Scene) -> None
 def test_remembered_times_shift_when_the_wall_clock_is_set(scene: _Scene) -> None:
     scene.rest()
     scene.bridge.step(vault=True)
-    due, reads = scene.bridge.next_vault_read_at, scene.vault.asked
+    due, reads = scene.bridge.observer.next_read_at, scene.vault.asked
     scene.ahead = -7200.0
     scene.bridge.step()
-    assert scene.bridge.next_vault_read_at == pytest.approx(due - 7200.0)
+    assert scene.bridge.observer.next_read_at == pytest.approx(due - 7200.0)
     assert "clock_set" in scene.events
     assert scene.vault.asked == reads
 

@@ -10,6 +10,7 @@ import pytest
 
 from bridge.errors import SwarmUnreachable
 from bridge.observe.swarm import events as listen
+from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.events import Event, EventListener
 from bridge.runtime import logs
 from bridge.runtime.wakeup import Wakeup
@@ -48,7 +49,8 @@ def _fails(error: Exception) -> Stream:
 def _wakes(events: _Events, is_relevant: Callable[[Event], bool] = lambda _: True) -> bool:
     """Listen until the wakeup is signalled; return whether it was."""
     wakeup = Wakeup()
-    with EventListener(lambda: cast("Swarm", events), wakeup, is_relevant).listening():
+    cache = SwarmCache("default")
+    with EventListener(lambda: cast("Swarm", events), wakeup, is_relevant, cache).listening():
         return wakeup.wait(30)
 
 

@@ -101,7 +101,8 @@ def test_request_in_flight_does_not_answer_a_later_trigger():
     ],
 )
 def test_leases_roles_and_lists_count_towards_the_aim(load):
-    assert poll_periods_for(load, polling_settings()).rps == pytest.approx(2.0)
+    parts = poll_periods_for(load, polling_settings()).parts
+    assert sum(part.requests / part.period for part in parts) == pytest.approx(2.0)
 
 
 def test_many_paths_delay_neither_a_lease_nor_a_single_static_role():
