@@ -106,7 +106,7 @@ def write_state_config_labels(
             stands for an absent label.
 
     Raises:
-        StateFull: The labels would exceed their limit, see ``fit_labels_to_limit``.
+        StateConfigFull: The labels would exceed their limit, see ``fit_labels_to_limit``.
         OutOfSequence: A concurrent write got in between on every attempt.
         SwarmError: As for any write to the swarm.
     """

@@ -69,10 +69,8 @@ def send(receiver: Receiver, message: Message) -> None:
         return
     with suppress(OSError):  # a proxy may know the host
         _raise_if_host_is_link_local(service, receiver)
-    notify_type, name = (
-        _NOTIFY_TYPES.get(message.event, "warning"),
-        _display_name(receiver, service),
-    )
+    notify_type = _NOTIFY_TYPES.get(message.event, "warning")
+    name = f"{receiver.url_file} ({service.schema}://)"
     # Some receivers have one field for both title and body.
     max_bytes = service.body_maxlen - len(f"{message.title}\r\n".encode())
     if service.overflow_mode == "split":
@@ -129,7 +127,15 @@ def apprise_service_for(receiver: Receiver) -> Any:
         NotDelivered: The file cannot be read, or its URL is not understood or not allowed.
     """
     url = _read_url(receiver.url_file)
-    apprise = _import_apprise()
+
+    # Apprise's log may quote the URL, so it is captured and never printed.
+    log = logging.getLogger("apprise")
+    if not any(isinstance(handler, _CaptureHandler) for handler in log.handlers):
+        log.propagate = False
+        log.handlers = [_CaptureHandler()]
+        log.setLevel(logging.WARNING)
+    import apprise  # noqa: PLC0415 - slow, see the module's docstring
+
     asset = apprise.AppriseAsset(
         app_id="vault-swarm-bridge",
         app_desc="vault-swarm-bridge",
@@ -229,18 +235,6 @@ class _CaptureHandler(logging.Handler):
         _captured.messages.append(record.getMessage())
 
 
-def _import_apprise() -> Any:
-    """Import Apprise, with a logger that prints nothing."""
-    log = logging.getLogger("apprise")
-    if not any(isinstance(handler, _CaptureHandler) for handler in log.handlers):
-        log.propagate = False
-        log.handlers = [_CaptureHandler()]
-        log.setLevel(logging.WARNING)
-    import apprise  # noqa: PLC0415 - slow, see the module's docstring
-
-    return apprise
-
-
 def _http_status(messages: list[str]) -> int | None:
     match = re.search(r"error=(\d{3})\b", " ".join(messages))
     return int(match[1]) if match else None
@@ -253,7 +247,3 @@ def _failure_cause(messages: list[str]) -> str:
     if re.search(r"connection error|socket", " ".join(messages), re.IGNORECASE):
         return "no connection, or no answer in time"
     return "not accepted"
-
-
-def _display_name(receiver: Receiver, service: Any) -> str:
-    return f"{receiver.url_file} ({service.schema}://)"

@@ -58,17 +58,9 @@ class VaultAdminClient:
 
     def find(self, path: str) -> Json | None:
         """Return the ``data`` at an API path; None if the path does not exist."""
-        if path.startswith(f"{_AUTH_METHODS}/"):
-            return self._find_auth_method(path)
-        return self._read_or_none(path)
-
-    def mount_of(self, path: str) -> tuple[str, str]:
-        """Return the mount that serves a path, and its engine type; empty if Vault hides it."""
-        read = partial(self._http.get, token=self._token)
-        return find_mount(read, path, in_namespace=self._in_namespace)
-
-    def _find_auth_method(self, path: str) -> Json | None:
-        """Most administrators may list the auth methods, and only some may read a single one."""
+        if not path.startswith(f"{_AUTH_METHODS}/"):
+            return self._read_or_none(path)
+        # Most administrators may list the auth methods, and only some may read a single one.
         try:
             methods = self._read_or_none(_AUTH_METHODS) or {}
         except VaultRefused as refused_list:
@@ -79,12 +71,19 @@ class VaultAdminClient:
         method: Json | None = methods.get(f"{path.removeprefix(f'{_AUTH_METHODS}/')}/")
         return method
 
+    def mount_of(self, path: str) -> tuple[str, str]:
+        """Return the mount that serves a path, and its engine type; empty if Vault hides it."""
+        read = partial(self._http.get, token=self._token)
+        return find_mount(read, path, in_namespace=self._in_namespace)
+
     def _read_or_none(self, path: str) -> Json | None:
         try:
             answer = self._http.get(quote(path), self._token)
         except HttpError as error:
-            if _means_path_is_absent(error, path):
+            if error.not_found and "namespace not found" not in error.text:
                 return None
+            if path.startswith("sys/auth/") and error.status == requests.codes.bad_request:
+                return None  # Vault's answer for an auth method that is not enabled
             raise _admin_request_error(error, path, "read") from None
         data = answer.get("data") if isinstance(answer, dict) else None
         return data if isinstance(data, dict) else {}
@@ -116,13 +115,6 @@ class VaultAdminClient:
         """Destroy an unused secret id."""
         api_path = f"{role}/secret-id-accessor/destroy"
         self.write(api_path, {"secret_id_accessor": secret_id.accessor})
-
-
-def _means_path_is_absent(error: HttpError, path: str) -> bool:
-    if error.not_found:
-        return "namespace not found" not in error.text
-    # An auth method that is not enabled gives ``400 No auth engine at approle/``.
-    return path.startswith("sys/auth/") and error.status == requests.codes.bad_request
 
 
 def _admin_request_error(error: HttpError, path: str, capability: str) -> VaultRefused:

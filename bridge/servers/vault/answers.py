@@ -39,14 +39,9 @@ _ROLE_ERROR = re.compile(r"unknown role|no static role|namespace not found|no ha
 """Vault's own refusals on these paths, besides ``_PERMANENT_ERROR``; they quote only names."""
 
 
-def without_quoted_statement(text: str) -> str:
-    """Return a database's answer without the quoted statement, which contains the password."""
-    return mask_database_text(text)
-
-
 def _mask_quoted_passwords(message: str, api_path: str) -> str:
     """Return one of Vault's messages without a password that another server has quoted (I6)."""
-    message = without_quoted_statement(message)
+    message = mask_database_text(message)
     if _ISSUING_PATH.search(api_path) and not (
         _ROLE_ERROR.search(message) or _PERMANENT_ERROR.search(message)
     ):
@@ -159,7 +154,10 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
     """
     error_type, problem, hint = VaultUnreachable, f"is not ready ({error.text})", ""
     if error.location:
-        problem = f"redirects to {_redirect_host(error.location)}"
+        # Name only the host: the path and the query may contain anything.
+        match = re.match(r"(\w*:?//)(?:[^/?#]*@)?([^/?#]*)", error.location)
+        host = "".join(match.groups()) if match else "another path"
+        problem = f"redirects to {host}"
         hint = "the bridge's token is not sent there; give an address that answers by itself"
     elif error.wants_tls:
         problem, hint = "requires TLS", "write `https://` in `vault.address`"
@@ -182,12 +180,6 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
         retry_after=error.retry_after,
         status=error.status,
     )
-
-
-def _redirect_host(location: str) -> str:
-    """Return the host of a redirect, without path and query, which may contain anything."""
-    match = re.match(r"(\w*:?//)(?:[^/?#]*@)?([^/?#]*)", location)
-    return "".join(match.groups()) if match else "another path"
 
 
 def _is_database_outage(text: str) -> bool:

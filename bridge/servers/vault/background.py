@@ -105,7 +105,7 @@ class BackgroundWrites:
         """Run ``write`` and pass its result to ``on_result`` in the cycle's thread.
 
         Raises:
-            StillRunning: The write is slow, and continues in the background.
+            WriteStillRunning: The write is slow, and continues in the background.
         """
         wake, session, cancellation = self._wake, self.session, self._cancellation
         if wake is None:

@@ -47,6 +47,7 @@ class Vault:
 
     Attributes:
         namespace: Namespace of all requests; empty for the root namespace.
+        session: Raw requests with this session's token.
         kv: Requests for KV v2 paths.
         folders: Requests for many KV v2 paths at once.
         lists: Requests for all KV v2 paths below a prefix.
@@ -67,13 +68,13 @@ class Vault:
         self._certificate_watch = ReplacementWatch()
         self._http = Http(settings, self._limit)
         self.namespace = settings.namespace
-        self._session = Session(self._http, self._login, settings.namespace)
-        self.kv = KvClient(self._session)
-        self.folders = FolderMetadataLister(self._session)
-        self.lists = PathLister(self._session, self.kv)
-        self.leases = Leases(self._session, settings.custody, login_path(settings.auth))
-        self.statics = StaticRoleClient(self._session)
-        self.transit = Transit(self._session)
+        self.session = Session(self._http, self._login, settings.namespace)
+        self.kv = KvClient(self.session)
+        self.folders = FolderMetadataLister(self.session)
+        self.lists = PathLister(self.session, self.kv)
+        self.leases = Leases(self.session, settings.custody, login_path(settings.auth))
+        self.statics = StaticRoleClient(self.session)
+        self.transit = Transit(self.session)
 
     @classmethod
     def for_command(cls, settings: VaultSettings, clock: Callable[[], float] = boot_clock) -> Vault:
@@ -105,17 +106,12 @@ class Vault:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether this session's requests go before those of the sessions beside it."""
+        """Whether this session's requests go before those of the other threads' sessions."""
         return self._http.is_urgent
 
     @is_urgent.setter
     def is_urgent(self, value: bool) -> None:
         self._http.is_urgent = value
-
-    @property
-    def session(self) -> Session:
-        """Raw requests with this session's token."""
-        return self._session
 
     def close(self) -> None:
         """Close the connections and revoke the token, if this session logged in for it."""
@@ -162,12 +158,12 @@ class Vault:
 
     def login(self) -> None:
         """Log in, if there is no session yet."""
-        self._session.token()
+        self.session.token()
 
     def renew_token_if_due(self) -> None:
         """Renew or replace the bridge's token if that is due; errors are not reported."""
         if self._login.is_renewal_due():
-            self._session.run_cancellable(self._login.renew_if_due)
+            self.session.run_cancellable(self._login.renew_if_due)
 
     @property
     def has_fresh_token(self) -> bool:
@@ -183,7 +179,7 @@ class Vault:
 
     @property
     def seconds_until_renewal(self) -> float | None:
-        """Seconds until the next call of ``keep`` is due; None if none is needed."""
+        """Seconds until the next call of ``renew_token_if_due`` is due; None if none is needed."""
         return self._login.seconds_until_renewal
 
     @property
@@ -198,7 +194,7 @@ class Vault:
 
     def credential_expiry(self) -> float | None:
         """Return when the login credential expires, in seconds since the epoch; None if unknown."""
-        at = self._session.run_cancellable(self._login.credential_expiry)
+        at = self.session.run_cancellable(self._login.credential_expiry)
         certificate = self._client_certificate_end()
         # The caller may keep the answer for an hour, too long to tell whether its program is late.
         if certificate and certificate.needs_program:
@@ -223,11 +219,11 @@ class Vault:
 
     def token_expiry(self) -> TokenExpiry | None:
         """Return the end of the token in a file, also if an agent seems to replace it."""
-        return self._session.run_cancellable(self._login.token_expiry)
+        return self.session.run_cancellable(self._login.token_expiry)
 
     def may_lookup_self(self) -> bool:
         """Return whether ``lookup-self`` is allowed. If not, the token may also be dead."""
-        return self._session.run_cancellable(self._login.may_lookup_self)
+        return self.session.run_cancellable(self._login.may_lookup_self)
 
     def read(self, source: Source, place: str, *, patient: bool = True) -> Json:
         """Return the ``data`` of an API path, for kinds of sources without a reader of their own.
@@ -241,14 +237,14 @@ class Vault:
         ``NamespaceMissing`` and ``VaultRefused``.
         """
         try:
-            return data_of(self._session.read(quote(place), patient=patient))
+            return data_of(self.session.read(quote(place), patient=patient))
         except HttpError as error:
             raise error_for_response(error, source, place, "read") from None
 
     def list_keys(self, source: Source, place: str) -> list[str]:
         """Return the keys below an API path; otherwise like ``read``."""
         try:
-            return list(data_of(self._session.read(f"{quote(place)}?list=true"))["keys"])
+            return list(data_of(self.session.read(f"{quote(place)}?list=true"))["keys"])
         except HttpError as error:
             raise error_for_response(error, source, place, "list") from None
 
@@ -258,7 +254,7 @@ class Vault:
         If no answer comes, Vault may or may not have carried it out.
         """
         try:
-            answer = self._session.write(quote(place), body)
+            answer = self.session.write(quote(place), body)
         except HttpError as error:
             raise error_for_response(error, source, place, "update") from None
         return data_of(answer) if isinstance(answer, dict) and answer.get("data") else {}
@@ -266,14 +262,14 @@ class Vault:
     def own_token(self) -> Json:
         """Return the ``lookup-self`` data of the bridge's token; empty if that is not allowed."""
         try:
-            return data_of(self._session.reads_without_retry.tokens.lookup_self())
+            return data_of(self.session.reads_without_retry.tokens.lookup_self())
         except (HttpError, NotVault):
             return {}
 
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:
         """Return the capabilities of the bridge's token for API paths."""
         try:
-            answer = self._http.api(self._session.token()).capabilities.get_capabilities(paths)
+            answer = self._http.api(self.session.token()).capabilities.get_capabilities(paths)
         except HttpError as error:
             raise VaultRefused(
                 Reason.PERMISSION_DENIED if error.forbidden else Reason.VAULT_REFUSED,

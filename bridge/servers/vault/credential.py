@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bridge.errors import LoginRefused
 from bridge.model.configuration.auth import Auth
-from bridge.model.configuration.auth.method import SecretIdFile
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.servers.vault.answers import Json
 from bridge.servers.vault.http import Http
@@ -34,11 +33,6 @@ class LoginCredential:
         self._auth = auth
         self._last_secret_id: tuple[bytes, str] | None = None
         """The content of the secret id's file at the latest login, and the secret id in it."""
-
-    @property
-    def method(self) -> str:
-        """The login method's name in messages."""
-        return self._auth.display_name
 
     @property
     def file_paths(self) -> tuple[str, ...]:
@@ -104,16 +98,14 @@ class LoginCredential:
         body = self._auth.login_body([decode_and_strip(content) for content in files])
         if secret_id_file := self._auth.secret_id:
             content = files[self.file_paths.index(secret_id_file.path)]
-            body["secret_id"] = self._load_secret_id(secret_id_file, content)
+            # The secret id is kept in memory, since a token can be unwrapped only once.
+            if self._last_secret_id is None or self._last_secret_id[0] != content:
+                text = decode_and_strip(content)
+                if secret_id_file.wrapped:
+                    mount, file = self._auth.mount, secret_id_file.path
+                    text = unwrap_secret_id(self._http, text, mount=mount, file=file)
+                self._last_secret_id = content, text
+            body["secret_id"] = self.secret_id
         if self._auth.client_certificate:
             self._http.close()  # only a new connection presents a certificate that was replaced
         return body
-
-    def _load_secret_id(self, file: SecretIdFile, content: bytes) -> str:
-        """Return the secret id and keep it in memory, since a token can be unwrapped only once."""
-        if self._last_secret_id is None or self._last_secret_id[0] != content:
-            text = decode_and_strip(content)
-            if file.wrapped:
-                text = unwrap_secret_id(self._http, text, mount=self._auth.mount, file=file.path)
-            self._last_secret_id = content, text
-        return self.secret_id

@@ -156,17 +156,13 @@ def find_mount(read: Callable[[str], Any], path: str, *, in_namespace: bool) -> 
             mount = data_of(read(quote(f"{child}sys/internal/ui/mounts/{below}")))
         except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
             continue
-        if name := _mount_prefix_of_path(below, str(mount.get("path", ""))):
+        # Vault puts all namespaces before a child's mount. Drop those that the path lacks.
+        name = str(mount.get("path", "")).strip("/")
+        while name and not f"{below}/".startswith(f"{name}/"):
+            name = name.partition("/")[2]
+        if name:
             return child + name, _engine_type_and_version(mount)
     return "", ""
-
-
-def _mount_prefix_of_path(path: str, mount: str) -> str | None:
-    """Return the mount as the path names it. Vault puts all namespaces before a child's mount."""
-    name = mount.strip("/")
-    while name and not f"{path}/".startswith(f"{name}/"):
-        name = name.partition("/")[2]
-    return name or None
 
 
 def kv2_mounts(session: Session) -> list[str]:

@@ -16,7 +16,7 @@ from urllib.parse import quote
 
 from bridge.errors import PARSE_ERRORS, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
-from bridge.model.vault.folder import CachedResponse, Folder, ReadUnit, UnbatchedReason
+from bridge.model.vault.folder import CachedResponse, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix
 from bridge.servers.vault.answers import HttpError
@@ -62,13 +62,14 @@ class FolderMetadataLister:
             LoginRefused: Vault does not accept the bridge's credential.
         """
         assert unit.folder  # noqa: S101 - a unit of several sources has a folder
+        folder = quote(f"{unit.folder.mount}/detailed-metadata/{unit.folder.path}".rstrip("/"))
         documents: dict[str, Document] = {}
         pages: dict[str, CachedResponse] = {}
         remaining, listed_count, after = list(names), 0, ""
         while remaining:
             after = max(after, _string_sorting_just_before(remaining[0]))
             limit = min(PAGE_SIZE, len(remaining) * (1 + MAX_UNWANTED_PER_NAME))
-            api_path = _api_path_of_list_page(unit.folder, limit, after)
+            api_path = f"{folder}/?list=true&limit={limit}&after={quote(after, safe='')}"
             try:
                 content = self._session.read_bytes(api_path, patient=patient)
                 pages[api_path] = page = _parse_page(
@@ -94,11 +95,6 @@ class FolderMetadataLister:
         unit.pages.clear()
         unit.pages.update(pages)
         return documents
-
-
-def _api_path_of_list_page(folder: Folder, limit: int, after: str) -> str:
-    api_path = quote(f"{folder.mount}/detailed-metadata/{folder.path}".rstrip("/"))
-    return f"{api_path}/?list=true&limit={limit}&after={quote(after, safe='')}"
 
 
 def _string_sorting_just_before(name: str) -> str:

@@ -103,21 +103,22 @@ class KvClient:
                 ),
             )
         if error.not_found:
-            return missing_mount_error(error, path) or self._missing_path_error(path)
+            if diagnosis := missing_mount_error(error, path) or self.error_if_not_kv2(path):
+                return diagnosis
+            hint = self._suggest_path(path) or "correct `path`, or write a version"
+            message = f"there is nothing at {path} in Vault"
+            return VaultRefused(Reason.PATH_MISSING, message, hint=hint)
         return VaultRefused(Reason.VAULT_REFUSED, f"Vault answered {error.text} for {path}")
-
-    def _missing_path_error(self, path: Source) -> VaultError:
-        return self.error_if_not_kv2(path) or VaultRefused(
-            Reason.PATH_MISSING,
-            f"there is nothing at {path} in Vault",
-            hint=self._suggest_path(path) or "correct `path`, or write a version",
-        )
 
     def error_if_not_kv2(self, path: Source) -> VaultRefused | None:
         """Return an error if the path's engine is known not to be KV version 2."""
         if boot_clock() < self._versioned_until.get(path.mount, 0.0):
             return None
-        mount = self._read_mount(path)
+        api_path = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.place)}"
+        try:
+            mount = data_of(self._session.http.get(api_path, self._session.token()))
+        except (HttpError, VaultError):
+            return None
         if not mount:
             return None
         # A KV engine that was enabled without options has version 1, and reports none.
@@ -148,14 +149,6 @@ class KvClient:
                 " its mount in it nor the API's `data/` and `metadata/`"
             )
         return ""
-
-    def _read_mount(self, path: Source) -> Json:
-        """Return Vault's description of the mount; empty if it gives none."""
-        api_path = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.place)}"
-        try:
-            return data_of(self._session.http.get(api_path, self._session.token()))
-        except (HttpError, VaultError):
-            return {}
 
 
 _API_SEGMENTS = ("data", "metadata")

@@ -268,7 +268,11 @@ class Leases:
             try:
                 self._session.writes.leases.renew_lease(lease)
             except HttpError as error:
-                if user and _means_database_user_is_missing(error, user):
+                # The error must name this user, and not a group or a table. PostgreSQL translates
+                # its messages, so its code for an undefined object counts too.
+                name = rf"(?<![\w-]){re.escape(user)}(?![\w-])"
+                missing = rf"{name}(\W+does not exist|.*SQLSTATE 42704)"
+                if user and any(re.search(missing, text, re.IGNORECASE) for text in error.errors):
                     message = "the database answers its renewal that the user does not exist"
                     raise VaultRefused(Reason.LEASE_VANISHED, message) from None
                 raise
@@ -339,15 +343,6 @@ def _validated_credential(
     except PARSE_ERRORS:
         message = f"Vault's answer for {role} is not understood"
         raise VaultRefused(Reason.VAULT_REFUSED, message) from None
-
-
-def _means_database_user_is_missing(error: HttpError, user: str) -> bool:
-    """Return whether a database says that this user is missing, rather than a group or a table.
-
-    PostgreSQL translates its messages, so its code for an undefined object counts too.
-    """
-    missing_user = rf"(?<![\w-]){re.escape(user)}(?![\w-])(\W+does not exist|.*SQLSTATE 42704)"
-    return any(re.search(missing_user, message, re.IGNORECASE) for message in error.errors)
 
 
 def _error_for_failed_issuing(error: HttpError, role: Source) -> VaultError:

@@ -44,27 +44,23 @@ def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
     names = list(page)
     requests = 1
     while page:
-        page = _next_page_of_names(session, folder, max(page), retry)
-        names += page
+        last = max(page)
         requests += 1
+        try:
+            query = f"list=true&after={quote(last, safe='')}"
+            page = _request_names_in_folder(session, folder, query, retry)
+        except HttpError as error:
+            if error.not_found and error.body is not None and not error.errors:
+                break  # no name follows
+            raise
+        page = [name for name in page if name > last]  # a server without pages repeats them all
+        names += page
     return Listing(names, requests)
 
 
 def scan_folder(session: Session, folder: str, *, retry: bool) -> list[str]:
     """Return all paths below a folder. A scan has no pages, so ``pagination_limit`` denies it."""
     return _request_names_in_folder(session, folder, f"scan=true&limit={NO_LIMIT}", retry)
-
-
-def _next_page_of_names(session: Session, folder: str, last: str, retry: bool) -> list[str]:
-    try:
-        names = _request_names_in_folder(
-            session, folder, f"list=true&after={quote(last, safe='')}", retry
-        )
-    except HttpError as error:
-        if error.not_found and error.body is not None and not error.errors:
-            return []  # no name follows
-        raise
-    return [name for name in names if name > last]  # a server without pages repeats them all
 
 
 def _request_names_in_folder(session: Session, folder: str, query: str, retry: bool) -> list[str]:

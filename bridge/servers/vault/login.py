@@ -238,9 +238,9 @@ class Login:
                 api.revoke_self()
 
     def is_renewal_due(self) -> bool:
-        """Return whether ``keep`` has something to do.
+        """Return whether ``renew_if_due`` has something to do.
 
-        False while there is no token: ``keep`` would only wait for a thread that is logging in.
+        False while there is no token: it would only wait for a thread that is logging in.
         """
         if self._token is None:
             return False
@@ -278,7 +278,7 @@ class Login:
 
     @property
     def seconds_until_renewal(self) -> float | None:
-        """Seconds until the next call of ``keep`` is due; None if none is needed."""
+        """Seconds until the next call of ``renew_if_due`` is due; None if none is needed."""
         token = self._token
         if token and token.is_ttl_unknown:
             return max(0.0, self._next_try - self._clock())
@@ -575,19 +575,16 @@ class Login:
         self._presumed_alive_until = token.sent + PRESUMED_ALIVE_SECONDS
         self._granted = set()
         if self._auth.secret_id and not token.has_limited_uses:
-            self._lookup_forbidden = self._is_lookup_denied(token)
+            # Try the lookup now. Finding out after a 403 would take a use of the secret id.
+            try:
+                self._http.api(token.text).tokens.lookup_self()
+                self._lookup_forbidden = False
+            except HttpError as error:
+                self._lookup_forbidden = error.forbidden
+            except VaultUnreachable:
+                pass  # assume the same as for the previous token
         self.count += 1
         return token
-
-    def _is_lookup_denied(self, token: _Token) -> bool:
-        """Try a new token's lookup. Finding out after a 403 would take a use of the secret id."""
-        try:
-            self._http.api(token.text).tokens.lookup_self()
-        except HttpError as error:
-            return error.forbidden
-        except VaultUnreachable:
-            return self._lookup_forbidden
-        return False
 
     def _look_up_token(self, text: str, sent: float) -> _Token:
         """Look up the TTL of a token that was handed to the bridge, if its policy allows that.
@@ -636,7 +633,10 @@ class Login:
         except LoginRefused as error:
             raise self._record_denial(files, error) from None
         try:
-            answer = self._send_login(body)["auth"]
+            if hvac_login := _HVAC_LOGINS.get(self._auth.key):
+                answer = hvac_login(self._http.api(), self._auth.mount, body)["auth"]
+            else:
+                answer = self._http.post(login_path(self._auth), "", body)["auth"]
         except HttpError as error:
             refusal = self._error_for_failed_login(files, error)
             raise self._error_if_expired(files, refusal.message) or refusal from None
@@ -655,11 +655,6 @@ class Login:
             raise self._record_denial(files, LoginRefused(message, hint="exempt the bridge's role"))
         return answer
 
-    def _send_login(self, body: Json) -> Any:
-        if hvac_login := _HVAC_LOGINS.get(self._auth.key):
-            return hvac_login(self._http.api(), self._auth.mount, body)
-        return self._http.post(login_path(self._auth), "", body)
-
     def _error_for_failed_login(self, files: Files, error: HttpError) -> VaultError:
         auth_path = f"auth/{self._auth.mount}"
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
@@ -670,7 +665,7 @@ class Login:
             hint += ", `vault.auth.mount` and `vault.namespace`"
         if method_hint := self._auth.refusal_hint(forbidden=error.forbidden):
             hint += f"; {method_hint}"
-        message = f"Vault refused the {self._credential.method} login at {auth_path} ({error.text})"
+        message = f"Vault refused the {self._auth.display_name} login at {auth_path} ({error.text})"
         refused = LoginRefused(message, hint=hint)
         if not self._auth.counts_towards_lockout(error.text):
             return self._record_denial(files, refused)

@@ -118,7 +118,13 @@ class Roles:
         Args:
             below: A path in the mount on which the bridge has some capability.
         """
-        own = self.mount_ttls(f"{mount}/{below}", patient=retry)
+        # Any capability below the mount permits this request. For a mount that is not tuned, Vault
+        # reports the server's TTLs and OpenBao 0. If a gateway blocks it, the last answer counts.
+        path = f"{mount}/{below}"
+        with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
+            answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=retry)
+            self._mounts[path] = _ttls_from_mount_tuning(data_of(answer)["config"])
+        own = self._mounts.get(path, RoleDocument(0.0, 0.0))
         if own.default_ttl and own.max_ttl:
             return own
         now = boot_clock()
@@ -129,17 +135,6 @@ class Roles:
                 ttls = _ttls_from_mount_tuning(data_of(answer))
             self._tunings[mount, own] = now + _SERVER_TTL_CACHE_SECONDS, ttls
         return ttls
-
-    def mount_ttls(self, path: str, *, patient: bool = True) -> RoleDocument:
-        """Read the TTLs of the mount that serves a path; 0 for those that Vault does not report.
-
-        For a mount that is not tuned, Vault reports the server's TTLs and OpenBao 0. Any capability
-        below the mount permits this request. If a gateway blocks it, the last answer is reused.
-        """
-        with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
-            answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=patient)
-            self._mounts[path] = _ttls_from_mount_tuning(data_of(answer)["config"])
-        return self._mounts.get(path, RoleDocument(0.0, 0.0))
 
 
 def _ttls_from_mount_tuning(tuning: Json) -> RoleDocument:

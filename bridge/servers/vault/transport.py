@@ -96,17 +96,15 @@ def _failure_cause_and_hint(error: Exception, settings: VaultSettings) -> tuple[
 def _expired_client_certificate(error: Exception, settings: VaultSettings) -> LoginEnd | None:
     """Return the end of the client certificate, if that explains why a connection has failed."""
     file, _ = settings.auth.client_certificate or (settings.cert_file, "")
-    if not file or not _may_be_refusal_of_client_certificate(error):
+    if reason := tls_failure_reason(error):
+        may_be_refused = "alert" in reason or tls_problem(reason) is None
+    else:  # under TLS 1.3 a reset may overtake the alert
+        resets = ConnectionResetError | BrokenPipeError
+        may_be_refused = any(isinstance(cause, resets) for cause in cause_chain(error))
+    if not file or not may_be_refused:
         return None
     end = read_certificate_end(file)
     return end if end and end.at <= time.time() else None
-
-
-def _may_be_refusal_of_client_certificate(error: Exception) -> bool:
-    if reason := tls_failure_reason(error):
-        return "alert" in reason or tls_problem(reason) is None
-    # Under TLS 1.3 a reset may overtake the alert.
-    return any(isinstance(c, ConnectionResetError | BrokenPipeError) for c in cause_chain(error))
 
 
 _DIAGNOSES = (

@@ -13,12 +13,14 @@ _MONGODB_DEFAULT = "admin"
 
 
 def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | None:
-    """Return the place of a role's users; None for a role of another engine."""
+    """Return where a role's users are; None for a role of another engine."""
     connection = role.get("db_name")
     if not isinstance(connection, str):
         return None
     creation = _parse_first_statement_as_json(role.get("creation_statements"))
-    if not _is_mongodb_creation_statement(creation):
+    # MongoDB's statement has `roles`. So have those of Atlas and Couchbase, but they never name a
+    # `db`, so their users are created and dropped in the same one.
+    if "roles" not in creation:
         left = revocation_of(role)
         return UserLocation(
             connection,
@@ -32,11 +34,6 @@ def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | N
         created_in=str(creation.get("db") or _MONGODB_DEFAULT),
         dropped_in=str(revocation.get("db") or _MONGODB_DEFAULT),
     )
-
-
-def _is_mongodb_creation_statement(creation: Mapping[str, Any]) -> bool:
-    # Atlas and Couchbase have `roles` too. They never name a `db`, so both places are equal.
-    return "roles" in creation
 
 
 def _parse_first_statement_as_json(statements: Any) -> dict[str, Any]:

@@ -20,7 +20,13 @@ def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         LoginRefused: The token is invalid, wraps something else, or cannot pass the proxy.
         VaultUnreachable: Vault gives no usable answer.
     """
-    path = _wrapping_token_creation_path(http, token, file)
+    # Look up the API path whose answer the token wraps. That does not use the token up.
+    try:  # hvac has no method for it
+        path = str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])
+    except HttpError as error:
+        raise _unwrap_error(file, error) from None
+    except (KeyError, TypeError):
+        raise VaultUnreachable("Vault's answer is not understood") from None
     if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
         raise LoginRefused(
             f"{file} wraps something else than a secret id of auth/{mount}",
@@ -34,16 +40,6 @@ def unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         raise _unwrap_error(file, error) from None
     except (KeyError, TypeError):
         raise VaultUnreachable("the unwrapped answer is not understood") from None
-
-
-def _wrapping_token_creation_path(http: Http, token: str, file: str) -> str:
-    """Look up the API path whose answer a token wraps, without using the token up."""
-    try:  # hvac has no method for it
-        return str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])
-    except HttpError as error:
-        raise _unwrap_error(file, error) from None
-    except (KeyError, TypeError):
-        raise VaultUnreachable("Vault's answer is not understood") from None
 
 
 def _unwrap_error(file: str, error: HttpError) -> LoginRefused:

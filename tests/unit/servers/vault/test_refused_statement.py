@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bridge.servers.vault.answers import without_quoted_statement
+from bridge.model.text.masking import mask_database_text
 from bridge.servers.vault.leases import database_error_in_answer
 
 _VAULT = "Vault at http://v:8200 is not ready (500 1 error occurred: * {})"
@@ -33,7 +33,7 @@ _VAULT = "Vault at http://v:8200 is not ready (500 1 error occurred: * {})"
 )
 def test_a_refused_statement_is_extracted_and_masked(told: str, words: str) -> None:
     """A syntax error quotes the statement, which has the password in it."""
-    assert database_error_in_answer(_VAULT.format(without_quoted_statement(told))) == words
+    assert database_error_in_answer(_VAULT.format(mask_database_text(told))) == words
 
 
 @pytest.mark.parametrize(
@@ -48,4 +48,4 @@ def test_a_refused_statement_is_extracted_and_masked(told: str, words: str) -> N
 )
 def test_no_answer_quotes_a_statement(told: str) -> None:
     """With unbalanced quotes, the database quotes the statement up to its end."""
-    assert "c4n4ry" not in without_quoted_statement(told)
+    assert "c4n4ry" not in mask_database_text(told)
