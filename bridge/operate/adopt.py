@@ -230,7 +230,7 @@ def _bytes_of_mirrored_version(swarm: Swarm, mirrored: DockerSecret, data: Conce
     if mirrored.removed:
         return data
     forms = (data, *newline_variants(data))
-    return next((form for form in forms if _docker_secret_has_value(swarm, mirrored, form)), data)
+    return next((form for form in forms if swarm.holds(mirrored.id, mirrored.name, form)), data)
 
 
 def _record_secrets_with_same_value(
@@ -246,9 +246,9 @@ def _record_secrets_with_same_value(
     for other in unmatched:
         if other.id in matches.same:
             continue
-        if match and _docker_secret_has_value(swarm, other, data):
+        if match and swarm.holds(other.id, other.name, data):
             matches.same[other.id] = match
-        elif any(_docker_secret_has_value(swarm, other, variant) for variant in variants):
+        elif any(swarm.holds(other.id, other.name, variant) for variant in variants):
             near = MatchExceptForNewline(identity.version, match.id if match else None)
             matches.near.setdefault(other.id, near)
 
@@ -295,21 +295,10 @@ def _first_secret_with_value(
 ) -> DockerSecret | None:
     """Return the first Docker secret with this value and the configured template driver."""
     driver = secret.content.template_driver
-    same_driver = (
-        docker_secret for docker_secret in hand_made if docker_secret.template_driver == driver
-    )
-    return next(
-        (
-            docker_secret
-            for docker_secret in same_driver
-            if _docker_secret_has_value(swarm, docker_secret, data)
-        ),
-        None,
-    )
-
-
-def _docker_secret_has_value(swarm: Swarm, docker: DockerSecret, data: Concealed) -> bool:
-    return swarm.holds(docker.id, docker.name, data)
+    for docker in hand_made:
+        if docker.template_driver == driver and swarm.holds(docker.id, docker.name, data):
+            return docker
+    return None
 
 
 def _mismatch_error(

@@ -195,10 +195,13 @@ def _snapshot_for_configuration(
     completed = _with_missing_sources_from_vault(snapshot, sources, settings, read_vault)
     if completed is None:
         return None
-    return replace(
-        completed,
-        view=_view_restricted_to_sources(completed.view, sources).with_former_roles(roles),
+    view = completed.view
+    view = replace(
+        view,
+        paths={source: view.paths[source] for source in sources},
+        asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
     )
+    return replace(completed, view=view.with_former_roles(roles))
 
 
 def _with_missing_sources_from_vault(
@@ -224,12 +227,3 @@ def _snapshot_compatibility_fields(settings: VaultSettings) -> dict[str, str]:
     """Return the fields that must be equal on both sides for a snapshot to be usable."""
     namespace = settings.namespace
     return {"version": __version__, "address": settings.address, "namespace": namespace}
-
-
-def _view_restricted_to_sources(view: VaultView, sources: Sequence[Source]) -> VaultView:
-    """Return the part of a view that covers these sources."""
-    return replace(
-        view,
-        paths={source: view.paths[source] for source in sources},
-        asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
-    )

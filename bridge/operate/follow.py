@@ -85,7 +85,7 @@ def wait_for_request(
 
     Raises:
         RequestRefused: The bridge refused the request.
-        NotFollowed: The request was not carried out in time.
+        RequestTimedOut: The request was not carried out in time.
     """
     clock = clock or Clock()
     wait = _CommandWaitState(desired, name, until, afresh=afresh, since=clock())
@@ -242,7 +242,7 @@ class _CommandWaitState:
         """Return the awaited work together with the cause of its delay.
 
         Raises:
-            NotFollowed: No bridge is running, nor has one taken over. Or the request waits for
+            RequestTimedOut: No bridge is running, nor has one taken over. Or the request waits for
                 static roles to get different users, which takes longer than any timeout.
         """
         view, now = world.swarm, world.vault.as_of

@@ -62,23 +62,17 @@ def ask_leader_to_read_vault(
             return VaultReadAnswer(error="the state config is gone")
         while clock() < deadline:
             sleep(_POLL)
-            if answer := _leader_answer_in_state_config(swarm, instance, label):
-                return answer
+            config = swarm.config(state_config_name(instance)) or {}
+            labels = config.get("Spec", {}).get("Labels") or {}
+            stored = VaultRead.read(labels.get(label, ""))
+            if stored and stored.answer:
+                return stored.answer
     except StateConfigFull as error:
         return VaultReadAnswer(error=error.message)
     finally:
         with suppress(SwarmError):
             update_state_config_if_exists(swarm, instance, {}, {label: None})
     return VaultReadAnswer(error=f"the bridge on {holder.host} did not answer within {TIMEOUT:g} s")
-
-
-def _leader_answer_in_state_config(
-    swarm: Swarm, instance: str, label: str
-) -> VaultReadAnswer | None:
-    config = swarm.config(state_config_name(instance)) or {}
-    labels = config.get("Spec", {}).get("Labels") or {}
-    stored = VaultRead.read(labels.get(label, ""))
-    return stored.answer if stored else None
 
 
 def answer_requests_to_read_vault(

@@ -46,7 +46,6 @@ from bridge.leader.lease import read_lease_holder
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import next_window_opening
-from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.stored.requests import (
     APPROVED,
@@ -209,12 +208,14 @@ class Operator:
         """
         since = self._clock() - RESUME_RECORDED_SECONDS
         return [
-            resumed_label(name) for name, by in view.resumed.items() if parse_seconds(by.at) < since
+            resumed_label(name)
+            for name, resumption in view.resumed.items()
+            if parse_seconds(resumption.at) < since
         ]
 
     def adopt(
         self,
-        found: Mapping[str, Iterable[AdoptionMatch]],
+        matches: Mapping[str, Iterable[AdoptionMatch]],
         why: str,
         *,
         restarts: Collection[str] = (),
@@ -226,25 +227,25 @@ class Operator:
         Args:
             restarts: The services that a bridge with this configuration will restart.
         """
-        requests = self.adoption_requests(found, why)
+        requests = self.adoption_requests(matches, why)
         put = {f"{REQUEST_PREFIX}{name}": request.write() for name, request in requests.items()}
         warnings = self._write_labels_and_pause_all_if_state_lost(self._read_swarm(), put)
         effect = "No service is restarted, so keep the present values valid."
         if restarts:
             effect = f"That restarts {', '.join(sorted(restarts))}. Keep the present values valid."
         message = (
-            f"The hand-made secrets of {', '.join(found)} will be adopted once a bridge runs with"
+            f"The hand-made secrets of {', '.join(matches)} will be adopted once a bridge runs with"
             f" this configuration. {effect}"
         )
         return self._format_reply(message, *warnings)
 
     def adoption_requests(
-        self, found: Mapping[str, Iterable[AdoptionMatch]], why: str
+        self, matches: Mapping[str, Iterable[AdoptionMatch]], why: str
     ) -> dict[str, OperatorRequest]:
         """Return the requests that ``adopt`` would write, by the name of the secret."""
         return {
             name: self._build_request(RequestCommand.ADOPT, why, adopts=tuple(adopts))
-            for name, adopts in found.items()
+            for name, adopts in matches.items()
         }
 
     def rollback(self, name: str, to: int | str | None, why: str) -> str:
@@ -327,7 +328,17 @@ class Operator:
         request = self._build_request(RequestCommand.RETRY, why, together=together)
         lines = []
         for each, versions in by_secret.items():
-            lines.append(self._effect_of_retry(each, versions, view))
+            message = describe_retry(each, versions, view)
+            if not message:
+                rolled_back = any(
+                    quarantines_lifted_by(version, RequestCommand.RESUME) for version in versions
+                )
+                resume = self._spelling.command("resume", each)
+                raise RequestRefused(
+                    f"no version of {each} is set aside for having failed",
+                    hint=f"{resume} undoes the rollback" if rolled_back else "",
+                )
+            lines.append(message)
             lines += command_warnings(each, request, versions, view, spelling=self._spelling)
         # One write, so that no cycle sees only some of them.
         put = {
@@ -337,22 +348,6 @@ class Operator:
         return self._format_reply(
             *lines, *self._write_labels_and_pause_all_if_state_lost(view, put)
         )
-
-    def _effect_of_retry(
-        self, name: str, versions: Sequence[SecretVersion], view: SwarmView
-    ) -> str:
-        """Describe the retry of one secret. Raises ``RequestRefused`` if it has no effect."""
-        message = describe_retry(name, versions, view)
-        if not message:
-            rolled_back = any(
-                quarantines_lifted_by(version, RequestCommand.RESUME) for version in versions
-            )
-            resume = self._spelling.command("resume", name)
-            raise RequestRefused(
-                f"no version of {name} is set aside for having failed",
-                hint=f"{resume} undoes the rollback" if rolled_back else "",
-            )
-        return message
 
     def rotate(self, name: str, why: str, *, at_once: bool, first: bool) -> str:
         """Request a new generation of a leased credential.
@@ -637,7 +632,7 @@ class Operator:
         if not versions:
             return self._nothing_to_forget_message(name, view)
         message = "\n".join(_effects_of_forget(name, versions, self._desired, view))
-        holder = self._leader_lease_holder()
+        holder = read_lease_holder(self._swarm, self._desired.instance)
         if holder and holder.leads(self._clock()) and not holder.has_configuration(self._desired):
             message += (
                 f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
@@ -694,10 +689,6 @@ class Operator:
         return read_swarm_view(
             self._swarm, desired.instance, self._clock(), rollout=desired.rollout
         )
-
-    def _leader_lease_holder(self) -> LeaderLeaseHolder | None:
-        """Return the bridge that leads, or was the last to lead."""
-        return read_lease_holder(self._swarm, self._desired.instance)
 
     def _desired_secrets(self, view: SwarmView) -> tuple[DesiredSecret, ...]:
         """Return the configured secrets, and those of trees that are mirrored and used."""
@@ -765,7 +756,7 @@ class Operator:
 
     def _format_reply(self, *lines: str) -> str:
         """Join the lines to print, adding a note if no bridge is running."""
-        holder = self._leader_lease_holder()
+        holder = read_lease_holder(self._swarm, self._desired.instance)
         has_leader = holder is not None and holder.leads(self._clock())
         warning = () if has_leader else (_NO_BRIDGE,)
         return "\n".join((*lines, *warning))

@@ -41,7 +41,16 @@ def choose_rollback_target(
         vault_is_ahead: As for ``default_rollback_target``.
     """
     if to is None:
-        former = _rollback_target(name, versions, pending, vault_is_ahead=vault_is_ahead)
+        former = default_rollback_target(versions, pending, vault_is_ahead=vault_is_ahead)
+        # Without a usable one, take the withheld version, so that the refusal below names it.
+        former = former or previous_unfailed_version(
+            versions, pending, vault_is_ahead=vault_is_ahead
+        )
+        if former is None:
+            message = f"there is no earlier version of {name} that can be used"
+            if len(versions) > 1:
+                message += " and has other content"
+            raise RequestRefused(message, hint=advice_without_rollback_target(name, versions))
         request = replace(request, to=former.identity.version, secret=former.docker_name)
     elif isinstance(to, str):
         request = replace(request, to=_version_number(to, name, versions), secret=to)
@@ -50,10 +59,11 @@ def choose_rollback_target(
 
     target = _require_usable_rollback_target(request, name, versions)
     if target.deletion and to is None:
-        raise RequestRefused(
-            _deleted_version_message(target),
-            hint=_rollback_hint_for_deleted_version(target, versions),
-        )
+        version = target.name.with_version_word()
+        message = f"{version} is deleted in Vault, and no earlier one is usable"
+        if target.deletion == Deletion.DESTROYED:
+            message = destroyed_version_message(target)
+        raise RequestRefused(message, hint=_rollback_hint_for_deleted_version(target, versions))
     if target.deletion:
         request = replace(request, deletion=target.deletion.value)
     return request, target
@@ -130,34 +140,6 @@ def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersio
         available = ", ".join(version.docker_name for version in versions) or "none"
         raise RequestRefused(f"{docker_name} is no version of {name}; there are: {available}")
     return named.identity.version
-
-
-def _rollback_target(
-    name: str,
-    versions: Sequence[SecretVersion],
-    pending: OperatorRequest | None,
-    *,
-    vault_is_ahead: bool,
-) -> SecretVersion:
-    """Return the default target, or else the withheld version that the refusal is about.
-
-    Raises:
-        RequestRefused: There is neither.
-    """
-    target = default_rollback_target(versions, pending, vault_is_ahead=vault_is_ahead)
-    target = target or previous_unfailed_version(versions, pending, vault_is_ahead=vault_is_ahead)
-    if target is None:
-        message = f"there is no earlier version of {name} that can be used"
-        if len(versions) > 1:
-            message += " and has other content"
-        raise RequestRefused(message, hint=advice_without_rollback_target(name, versions))
-    return target
-
-
-def _deleted_version_message(version: SecretVersion) -> str:
-    if version.deletion == Deletion.DESTROYED:
-        return destroyed_version_message(version)
-    return f"{version.name.with_version_word()} is deleted in Vault, and no earlier one is usable"
 
 
 def _rollback_hint_for_deleted_version(

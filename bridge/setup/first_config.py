@@ -135,6 +135,13 @@ _HEAD = """\
 # Run `vault-bridge check` to find problems, and `vault-bridge plan` to preview changes.
 """
 
+_POLL = """\
+poll:
+  # at_rest: 30s            # a write to a KV path is noticed up to this much later
+  # interval: auto          # a duration replaces at_rest, and slows lease lookups too
+  # trigger: {trigger}   # off by default; a write to this path starts a poll
+"""
+
 _REST = """\
 rollout:
   on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
@@ -162,7 +169,8 @@ def config_text(answers: Answers) -> str:
     lines += ["# Bridges with different instance names never touch each other's secrets."]
     lines += ["", *_vault_lines(answers), "", *_docker_lines(answers), ""]
     lines += [HTTP_CONFIG_LINE, ""] if answers.publish else []
-    lines += [*_poll_lines(answers), "", _REST, *_secret_lines(answers)]
+    trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
+    lines += [_POLL.format(trigger=trigger), _REST, *_secret_lines(answers)]
     return "\n".join(lines).rstrip("\n") + "\n"
 
 
@@ -203,14 +211,6 @@ def _docker_lines(answers: Answers) -> Iterator[str]:
     yield f"  host: {yaml_scalar(host)}   # {why}"
     if not answers.stack:
         yield from (f"  {key}: {yaml_scalar(file)}" for key, file in answers.docker_tls.items())
-
-
-def _poll_lines(answers: Answers) -> Iterator[str]:
-    trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
-    yield "poll:"
-    yield "  # at_rest: 30s            # a write to a KV path is noticed up to this much later"
-    yield "  # interval: auto          # a duration replaces at_rest, and slows lease lookups too"
-    yield f"  # trigger: {trigger}   # off by default; a write to this path starts a poll"
 
 
 def _secret_lines(answers: Answers) -> Iterator[str]:

@@ -233,15 +233,11 @@ def _add_services(result: ConvertedSecrets, stack: Stack, names: Mapping[str, st
         for entry in references:
             if entry.key in names:
                 services = result.secrets[names[entry.key]].setdefault("services", {})
-                _add_service(services, stack, service, _file_fields(entry, result.notes))
-
-
-def _add_service(services: dict[str, Any], stack: Stack, key: str, file: dict[str, str]) -> None:
-    """Add one file of a stack's service."""
-    service = _service_name(stack, key)
-    if service not in services:
-        services[service] = file
-    elif isinstance(services[service], list):
-        services[service].append(file)
-    else:
-        services[service] = [services[service], file]
+                name, file = _service_name(stack, service), _file_fields(entry, result.notes)
+                # A service with several files of one secret gets a list of them.
+                if name not in services:
+                    services[name] = file
+                elif isinstance(services[name], list):
+                    services[name].append(file)
+                else:
+                    services[name] = [services[name], file]

@@ -46,16 +46,24 @@ def stack_text(
     """
     names = login_secret_names_by_purpose(answers, prefix)
     instance = "" if answers.instance == "default" else f"{answers.instance}_"
+    # An entry needs the field `name` only where its key is not its name in the swarm.
+    network_entries = {}
+    for network in networks:
+        if network in ("vault", "nowhere"):  # the keys of the stack's own networks
+            network_entries[f"_{network}"] = f", name: {network}"
+        else:
+            network_entries[inline(network)] = ""
+    secret_entries = dict.fromkeys(names, "")
+    for purpose, name in names.items():
+        if name != f"{PREFIX}{purpose}":
+            secret_entries[purpose] = f", name: {inline(escape_dollars(name))}"
     return render_stack_template(
         "stack",
-        secrets={
-            purpose: _yaml_name_field_unless_default(purpose, name)
-            for purpose, name in names.items()
-        },
+        secrets=secret_entries,
         config_file=inline(escape_dollars(f"./{config}")),
         config_prefix=f"vault-bridge_{instance}",
         port=port,
-        networks=_network_entries(networks),
+        networks=network_entries,
     )
 
 
@@ -77,21 +85,6 @@ def render_stack_template(name: str, **values: object) -> str:
         autoescape=False,  # noqa: S701 - YAML; callers quote their values
     )
     return environment.get_template(f"{name}.yml.j2").render(values)
-
-
-def _network_entries(names: Sequence[str]) -> dict[str, str]:
-    """Return each external network's key in the stack, with its field ``name`` if it needs one."""
-    entries = {}
-    for name in names:
-        if name in ("vault", "nowhere"):  # the keys of the stack's own networks
-            entries[f"_{name}"] = f", name: {name}"
-        else:
-            entries[inline(name)] = ""
-    return entries
-
-
-def _yaml_name_field_unless_default(purpose: str, name: str) -> str:
-    return "" if name == f"{PREFIX}{purpose}" else f", name: {inline(escape_dollars(name))}"
 
 
 def commands_to_create_login_secrets(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:

@@ -71,7 +71,12 @@ def _start_stand_in_service(
         for network in engine.api.networks()
         if network["Scope"] == "swarm" or network["Name"] in ("host", "bridge")
     }
-    _require_external_networks_exist(wanted, existing, launcher)
+    if missing := [name for name in wanted.external if name not in existing]:
+        message = (
+            f"the swarm has no network {', '.join(missing)}: use a name that"
+            " `docker network ls -f scope=swarm` lists, or create it"
+        )
+        raise ConfigError((ConfigProblem(str(launcher.stack_file), 0, "networks", message),))
     networks = sorted(wanted.networks & existing.keys())
     # so `docker stack rm` removes what a killed launcher left
     labels = {STACK_LABEL: launcher.stack}
@@ -92,17 +97,6 @@ def _start_stand_in_service(
         undo.callback(engine.api.remove_service, service["ID"])
         _wait_until_running(engine, service)
         undo.pop_all()
-
-
-def _require_external_networks_exist(
-    wanted: Networking, existing: Json, launcher: Launcher
-) -> None:
-    if missing := [name for name in wanted.external if name not in existing]:
-        message = (
-            f"the swarm has no network {', '.join(missing)}: use a name that"
-            " `docker network ls -f scope=swarm` lists, or create it"
-        )
-        raise ConfigError((ConfigProblem(str(launcher.stack_file), 0, "networks", message),))
 
 
 def _wait_until_running(engine: OperatorEngine, service: Json) -> None:

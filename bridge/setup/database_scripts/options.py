@@ -121,16 +121,6 @@ class ScriptOptions:
             endpoints.append((address.removesuffix(f":{port}"), port))
         return endpoints
 
-    @property
-    def port(self) -> int:
-        """The first host's port."""
-        return self.endpoints[0][1]
-
-    @property
-    def host(self) -> str:
-        """The first host; an IPv6 address keeps its brackets."""
-        return self.endpoints[0][0]
-
 
 def _require_option_matches(option: str, value: str | None, pattern: str, rule: str) -> None:
     if value is not None and not re.fullmatch(pattern, value, re.ASCII):
