@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 
-from bridge.check.credentials import check_credentials
-from bridge.check.kept_rights import check_rights_for_credentials_without_entry
+from bridge.check.credentials import check_credentials, check_rights_for_credentials_without_entry
 from bridge.check.logins_and_probes import (
     check_precheck_database_drivers,
     check_precheck_databases_are_reachable,

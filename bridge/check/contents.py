@@ -16,6 +16,7 @@ from bridge.check.damage import DamageCheck
 from bridge.check.templates import check_for_unfilled_placeholders
 from bridge.decide.inputs.fields import require_usable_names
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
+from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.fields import string_field_value
@@ -89,17 +90,10 @@ def _tree_secrets(world: World, desired: Desired) -> Mapping[Source, SecretsByCo
     configured = {secret.name for secret in desired.secrets}
     for secret in resolve_trees_and_labels(desired, world).desired.secrets:
         if secret.name not in configured:
-            by_source[secret.source][_config_key_of_tree(secret, desired)] = secret
+            tree = tree_that_provides_secret(secret.name, secret.source, desired.trees)
+            key = f"trees.{desired.trees.index(tree)}" if tree else "trees"
+            by_source[secret.source][key] = secret
     return by_source
-
-
-def _config_key_of_tree(secret: DesiredSecret, desired: Desired) -> str:
-    """Return the key of the tree that a secret belongs to."""
-    for number, tree in enumerate(desired.trees):
-        path = tree.place.path_of(secret.source)
-        if path is not None and tree.includes(path) and tree.name_of(path) == secret.name:
-            return f"trees.{number}"
-    return "trees"
 
 
 def check_field_names(

@@ -48,11 +48,13 @@ def check_folder_polling(units: ReadUnits, view: VaultView) -> Iterator[Finding]
         if unit.folder and (reason or not any(unreadable)):
             groups[unit.folder.mount, reason].append(unit)
     for (mount, reason), group in groups.items():
-        yield (
-            _finding_for_polling_by_folder(mount, group)
-            if reason is None
-            else _finding_for_polling_by_path(mount, reason, group)
-        )
+        if reason is None:
+            paths, requests = sum(map(len, group)), sum(len(unit.pages) for unit in group)
+            times = "one request tells" if requests == 1 else f"{requests} requests tell"
+            message = f"{mount}/: {times} of {paths} paths, folder by folder"
+            yield Finding(Level.OK, "vault", message)
+        else:
+            yield _finding_for_polling_by_path(mount, reason, group)
 
 
 def check_polling(
@@ -138,12 +140,6 @@ def _describe_poll_period(paths: int, load: PollLoad, period: float) -> str:
     subject = f"the one {path_kind}" if kv_paths == 1 else f"each of {kv_paths} {path_kind}s"
     together = f", in {counted(load.kv_units, 'request')}" if load.kv_units != kv_paths else ""
     return f"{subject} in Vault is polled every {every}{together}"
-
-
-def _finding_for_polling_by_folder(mount: str, units: list[ReadUnit]) -> Finding:
-    paths, requests = sum(map(len, units)), sum(len(unit.pages) for unit in units)
-    times = "one request tells" if requests == 1 else f"{requests} requests tell"
-    return Finding(Level.OK, "vault", f"{mount}/: {times} of {paths} paths, folder by folder")
 
 
 def _finding_for_polling_by_path(

@@ -140,7 +140,8 @@ class OutageToleranceReader:
             ]
             if not all(limit.seconds for limit in limits):
                 return
-            yield from map(_time_left_at_renewal, limits)
+            for limit in limits:  # the time that is left when a renewal is due
+                yield TtlLimit(limit.seconds * RENEW_AT_TTL_SHARE, limit.setting)
         elif isinstance(document, IssuerDocument) and lifetimes:
             yield TtlLimit(max(document.expires - self._now, 0.0), "the lifetime of its issuer")
         yield from (_time_left_at_replacement(lifetime, secret) for lifetime in lifetimes)
@@ -216,10 +217,6 @@ class OutageToleranceReader:
     @cached_property
     def _custody_token_limits(self) -> list[TtlLimit]:
         return custody_token_ttl_limits(self._vault)
-
-
-def _time_left_at_renewal(ttl: TtlLimit) -> TtlLimit:
-    return TtlLimit(ttl.seconds * RENEW_AT_TTL_SHARE, ttl.setting)
 
 
 def _time_left_at_replacement(lifetime: TtlLimit, secret: DesiredSecret) -> TtlLimit:

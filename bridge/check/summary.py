@@ -37,32 +37,28 @@ def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
     problems = _merge_missing_rights(problems)
     problems = _merge_findings_by_key(problems, lambda finding: finding.cause or finding)
     problems = _merge_findings_by_key(problems, lambda finding: (finding.level, finding.message))
-    return [*_collapse_many_passed_checks(passed), *problems]
+    general = [finding for finding in passed if is_about_the_installation(finding)]
+    count = len(passed) - len(general)
+    if count > _MAX_PASSED_LISTED:
+        message = f"{count} checks of paths, roles and services have passed; `--verbose` lists them"
+        passed = [*general, Finding(Level.OK, "secrets", message)]
+    return [*passed, *problems]
 
 
 def with_one_line_for_each_gist(findings: Iterable[Finding]) -> list[Finding]:
     """Shorten the warnings about services, which each deploy repeats, and put them first."""
-    places: defaultdict[str, list[str]] = defaultdict(list)
+    names_by_gist: defaultdict[str, list[str]] = defaultdict(list)
     others = []
     for finding in findings:
         if finding.gist:
-            places[finding.gist].append(finding.where)
+            names_by_gist[finding.gist].append(finding.where)
         else:
             others.append(finding)
     lines = (
         Finding(Level.WARNING, abbreviated_list(dict.fromkeys(names)), gist)
-        for gist, names in places.items()
+        for gist, names in names_by_gist.items()
     )
     return [*lines, *others]
-
-
-def _collapse_many_passed_checks(passed: list[Finding]) -> list[Finding]:
-    general = [finding for finding in passed if is_about_the_installation(finding)]
-    count = len(passed) - len(general)
-    if count <= _MAX_PASSED_LISTED:
-        return passed
-    message = f"{count} checks of paths, roles and services have passed; `--verbose` lists them"
-    return [*general, Finding(Level.OK, "secrets", message)]
 
 
 def is_about_the_installation(finding: Finding) -> bool:
@@ -98,15 +94,15 @@ def _merge_findings_by_key(
 
 
 def _merge_findings(group: list[Finding]) -> Finding:
-    """Return the first of the worst findings, with the places of those that are as bad."""
+    """Return the first of the worst findings, naming every key or service that is as bad."""
     worst = max(group, key=_severity)
     if len(group) == 1:
         return worst
-    places = dict.fromkeys(finding.where for finding in group if finding.level == worst.level)
+    locations = dict.fromkeys(finding.where for finding in group if finding.level == worst.level)
     if worst.place is None:
-        return replace(worst, where=", ".join(places))  # services, each of which needs an edit
+        return replace(worst, where=", ".join(locations))  # services, each of which needs an edit
     # `secrets.db` adds nothing to `secrets.db.kv.field`.
-    keys = [key for key in places if not worst.where.startswith(f"{key}.")]
+    keys = [key for key in locations if not worst.where.startswith(f"{key}.")]
     return replace(worst, where=abbreviated_list(keys))
 
 

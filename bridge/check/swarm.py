@@ -44,7 +44,7 @@ from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.fingerprint import TEMPLATE_HASH_KEY
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.restart_risks import writable_mounts
-from bridge.model.swarm.service import Reference, Service
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
@@ -77,21 +77,28 @@ def check_swarm(
     """
     host = settings.docker.host
     notes: list[Finding] = []
+
+    def optional(read: Callable[[], _T]) -> _T | None:
+        """Return the result of a call that a guard or a proxy may deny; None if it does."""
+        if GUARD_VERSION_KEY in engine:
+            return None  # a guard would log the call as a refusal
+        try:
+            return read()
+        except NotGranted as error:
+            notes.append(Finding(Level.NOTE, "docker", f"not looked at: {error}"))
+            return None
+
     try:
         engine = swarm.version()
-        # A guard would log each optional call as a refusal.
-        optional = (
-            _skip_optional_swarm_read if GUARD_VERSION_KEY in engine else _read_if_proxy_allows
-        )
-        info = optional(swarm.info, notes)
+        info = optional(swarm.info)
         _require_manager(info, host)
-        locked = optional(swarm.autolock, notes)
+        locked = optional(swarm.autolock)
         view = read_swarm_view(swarm, desired.instance, now, rollout=desired.rollout)
         services = {raw["ID"]: raw for raw in swarm.services()}
         nodes = swarm.nodes()
         on_host_network = _services_on_host_network(swarm.tasks())
         names = set(map(_image_name, services.values()))
-        images = optional(lambda: {name: swarm.image(name) for name in names}, notes)
+        images = optional(lambda: {name: swarm.image(name) for name in names})
     except BridgeError as error:
         yield Finding(Level.ERROR, "docker", str(error), Exit.UNREACHABLE)
         return
@@ -168,22 +175,6 @@ def check_label_requests(desired: Desired, holds: Iterable[Hold]) -> Iterator[Fi
                 _describe_service_label(hold.service, hold.secret) if hold.service else hold.secret
             )
             yield Finding(Level.ERROR, where, f"{hold.reason}: {hold.message}", Exit.HELD)
-
-
-def _read_if_proxy_allows(read: Callable[[], _T], notes: list[Finding]) -> _T | None:
-    """Return the result of ``read``; None, with a note, if the engine proxy denies it.
-
-    Raises ``SwarmError``.
-    """
-    try:
-        return read()
-    except NotGranted as error:
-        notes.append(Finding(Level.NOTE, "docker", f"not looked at: {error}"))
-        return None
-
-
-def _skip_optional_swarm_read(_read: Callable[[], _T], _notes: list[Finding]) -> _T | None:
-    return None
 
 
 def _require_manager(info: Json | None, host: str) -> None:
@@ -441,18 +432,14 @@ def _check_secret_in_service(
         yield Finding(Level.ERROR, where, message, Exit.HELD)
     if files.shared:
         yield Finding(Level.WARNING, where, files.shared)
-    for driver in sorted({_template_driver(ref, view) for ref in files.references}):
+    docker_secrets = (view.secret_by_id.get(ref.secret_id) for ref in files.references)
+    for driver in sorted({each.template_driver for each in docker_secrets if each}):
         if driver not in ("", secret.content.template_driver):
             message = (
                 f"{Reason.TEMPLATING_ENDS}: it is a Docker template, but the next version will not"
                 f" be expanded: `template_driver: {driver}` keeps templates"
             )
             yield Finding(Level.WARNING, where, message)
-
-
-def _template_driver(ref: Reference, view: SwarmView) -> str:
-    docker_secret = view.secret_by_id.get(ref.secret_id)
-    return docker_secret.template_driver if docker_secret else ""
 
 
 def _image_name(raw: Json) -> str:

@@ -75,7 +75,7 @@ def check_for_unfilled_placeholders(
     for key, rules in _templates(where, content):
         used = fields_used(rules)
         if not used:
-            continue  # it may read all, or ``check_templates`` reports that it reads none
+            continue  # it may read all, or another check reports that it reads none
         for name in dict.fromkeys(_PLACEHOLDER.findall(rules.template or "")):
             if name in field_names and name not in used:
                 message = f"the template names the field {name!r} in a syntax that stays as it is"

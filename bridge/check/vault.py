@@ -21,7 +21,7 @@ from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import Document, Unreadable
+from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import read_vault_view
 from bridge.report.policy.rules import (
@@ -85,7 +85,10 @@ def check_vault(
     yield from _check_own_token(vault, settings.vault)
     yield from _check_bridge_login_expiry(vault, settings.vault, now)
     for source, document in view.paths.items():
-        yield from _check_source(vault, source, document, desired, now)
+        if isinstance(document, Unreadable):
+            yield _finding_for_unreadable_source(source, document, desired)
+        else:
+            yield from kind_of(source).check(vault, source, document, desired, now)
     with_contested = _with_contested_paths(vault, view, desired, now)
     if readers:
         yield from check_values(vault, with_contested, readers, desired, now)
@@ -161,25 +164,10 @@ def _check_for_proxy_that_replaces_tokens(vault: Vault, desired: Desired) -> Ite
         yield Finding(Level.ERROR, "vault", message, Exit.HELD)
 
 
-def _check_source(
-    vault: Vault, source: Source, document: Document | Unreadable, desired: Desired, now: float
-) -> Iterator[Finding]:
-    if isinstance(document, Unreadable):
-        yield _finding_for_unreadable_source(
-            source, config_keys_of(source, desired), document, desired
-        )
-    else:
-        yield from kind_of(source).check(vault, source, document, desired, now)
-
-
 def _finding_for_unreadable_source(
-    source: Source, where: str, unreadable: Unreadable, desired: Desired
+    source: Source, unreadable: Unreadable, desired: Desired
 ) -> Finding:
-    """Report on a path or role that cannot be read.
-
-    Args:
-        where: Keys of the secrets built from the source; empty if there are none.
-    """
+    where = config_keys_of(source, desired)  # empty if no secret is built from the source
     if not where and unreadable.reason == Reason.PATH_MISSING:
         message = f"{source} does not exist yet, which is fine: a write to it requests a rotation"
         return Finding(Level.NOTE, _other_config_keys_naming_source(source, desired), message)
@@ -269,13 +257,20 @@ def _check_bridge_login_expiry(
 def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iterator[Finding]:
     try:
         expiry = vault.token_expiry()
-        if expiry is None:
-            yield from _note_that_token_may_have_max_ttl(vault.own_token())
+        token = {}
+        if expiry is None:  # a periodic token may have an end that no lookup shows
+            token = vault.own_token()
     except TokenLeftLong as error:
         yield Finding(Level.WARNING, "vault", str(error))
         return
     except VaultError:
         return  # reported above
+    if token.get("role") and token.get("expire_time"):
+        message = (
+            "the bridge's token expires if its token role has a `token_explicit_max_ttl`, which"
+            f" shows only in its last period: see `vault read auth/token/roles/{token['role']}`"
+        )
+        yield Finding(Level.NOTE, "vault", message)
     if expiry is None or expiry.at - now >= CREDENTIAL_WARNING_SECONDS:
         return
     message = f"the bridge's token expires at {timestamp(expiry.at)}, and no renewal extends it:"
@@ -284,16 +279,6 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
         yield Finding(Level.NOTE, "vault", f"{message} unless an agent replaces it, {remedy}")
     else:
         yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
-
-
-def _note_that_token_may_have_max_ttl(token: Mapping[str, Any]) -> Iterator[Finding]:
-    """Note that a token of a periodic token role may have an end that no lookup shows."""
-    if token.get("role") and token.get("expire_time"):
-        message = (
-            "the bridge's token expires if its token role has a `token_explicit_max_ttl`, which"
-            f" shows only in its last period: see `vault read auth/token/roles/{token['role']}`"
-        )
-        yield Finding(Level.NOTE, "vault", message)
 
 
 def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:

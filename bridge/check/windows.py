@@ -11,7 +11,7 @@ from math import ceil, inf
 
 from bridge.check.outage import OutageToleranceReader
 from bridge.errors import VaultError
-from bridge.model.configuration.desired import Desired, DesiredSecret, LeaseRules
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.window import longest_seconds_without_window
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
@@ -40,7 +40,12 @@ def _check_lifetime_against_closed_window(
     secret: DesiredSecret, lifetimes: Iterable[TtlLimit], closed: float, timeout: float
 ) -> Iterator[Finding]:
     # The expiry forces a rotation while there is time left for two rollouts.
-    needed = _min_lifetime_to_survive_delayed_rotation(closed + 2 * timeout, secret.lease)
+    reserve, rules = closed + 2 * timeout, secret.lease
+    # The shortest lifetime of which that reserve is left when the rotation is due.
+    needed = reserve / rules.rotate_before if rules.rotate_before else inf
+    if rules.rotate_every is not None:
+        needed = min(needed, reserve + rules.rotate_every)
+    needed = round(needed, 0)  # thirds are not exact
     too_short = sorted(limit for limit in lifetimes if limit.seconds < needed)
     if not too_short:
         return
@@ -54,11 +59,3 @@ def _check_lifetime_against_closed_window(
         f" be replaced outside the windows, with an alarm ({Reason.FORCED_BY_EXPIRY}). {remedy}"
     )
     yield Finding(Level.WARNING, f"secrets.{secret.name}", message)
-
-
-def _min_lifetime_to_survive_delayed_rotation(reserve: float, rules: LeaseRules) -> float:
-    """Return the shortest lifetime, in seconds, of which a reserve is left when rotation is due."""
-    lifetime = reserve / rules.rotate_before if rules.rotate_before else inf
-    if rules.rotate_every is not None:
-        lifetime = min(lifetime, reserve + rules.rotate_every)
-    return round(lifetime, 0)  # thirds are not exact
