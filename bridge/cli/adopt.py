@@ -11,9 +11,9 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from bridge.cli.completion import complete_configured_names
-from bridge.cli.output import say
+from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import Duration, Options, command, console, open_loop, print_json
-from bridge.errors import BridgeError, Exit, NotGranted, VaultRefused
+from bridge.errors import Exit, NotGranted, VaultRefused
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
@@ -124,21 +124,23 @@ def adopt(
             configuration, names, (vault, swarm), view, patterns=patterns, config=options.config
         )
         operator = Operator(swarm, configuration.desired, by=this_account())
-        found = {name: [each.adopted for each in compared] for name, compared in adoptable.items()}
+        matches = {
+            name: [each.adopted for each in compared] for name, compared in adoptable.items()
+        }
         restarts: tuple[str, ...] = ()
         if not options.as_json:
             _print_comparisons(adoptable)
             if adoptable:
-                requests = operator.adoption_requests(found, reason)
+                requests = operator.adoption_requests(matches, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
         _warn_of_harmful_restarts(configuration, view, adoptable)
         is_requested = bool(adoptable) and not dry_run
         if is_requested:
-            print_progress = _print_nothing if options.as_json else say
-            print_progress(operator.adopt(found, reason, restarts=restarts))
+            print_progress = say_nothing if options.as_json else say
+            print_progress(operator.adopt(matches, reason, restarts=restarts))
             for name in adoptable if wait else ():
                 wait_for_request(swarm, configuration.desired, name, timeout, tell=print_progress)
-    _print_result(options, adoptable, refused, asks=is_requested)
+    _print_result(options, adoptable, refused, is_requested=is_requested)
     sys.exit(Exit.HELD if refused else Exit.DONE)
 
 
@@ -201,7 +203,7 @@ def _print_result(
     adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
     refused: Mapping[str, str],
     *,
-    asks: bool,
+    is_requested: bool,
 ) -> None:
     """Print the warnings and refusals, or with ``--json`` the whole result."""
     from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
@@ -221,7 +223,7 @@ def _print_result(
             name: [_comparison_json(compared) for compared in comparisons]
             for name, comparisons in adoptable.items()
         }
-        print_json({"secrets": secrets, "refused": refused, "asked": asks})
+        print_json({"secrets": secrets, "refused": refused, "asked": is_requested})
     else:
         for name, message in refused.items():
             say(f"{name} is left as it is: {message}", err=True)
@@ -245,6 +247,7 @@ def _find_adoptable(
     from bridge.cli.adopt_entry import why_guard_would_refuse_adoption
     from bridge.cli.launched import stack_has_guard
     from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
+    from bridge.model.reasons import Reason
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
     from bridge.operate.adopt import CannotAdopt, adoptable_secrets, compare_with_vault
 
@@ -278,7 +281,9 @@ def _find_adoptable(
             )
         except (CannotAdopt, VaultRefused, NotGranted) as error:
             # other secrets can still be adopted
-            refused[name] = _error_text_with_copy_hint(error)
+            refused[name] = str(error)
+            if isinstance(error, VaultRefused) and error.reason == Reason.PATH_MISSING:
+                refused[name] += ". `vault-bridge adopt --copy` writes the value in use there"
             continue
         if comparisons:
             adoptable[name] = comparisons
@@ -288,14 +293,6 @@ def _find_adoptable(
             in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
             say(f"Not adopted: {in_use}. {why}.", err=True)
     return adoptable, refused
-
-
-def _error_text_with_copy_hint(error: BridgeError) -> str:
-    from bridge.model.reasons import Reason
-
-    if isinstance(error, VaultRefused) and error.reason == Reason.PATH_MISSING:
-        return f"{error}. `vault-bridge adopt --copy` writes the value in use there"
-    return str(error)
 
 
 def _why_nothing_is_adopted(secret: DesiredSecret, view: SwarmView, *, is_guarded: bool) -> str:
@@ -320,24 +317,17 @@ def _unadoptable_secrets(secret: DesiredSecret, view: SwarmView) -> list[DockerS
     ]
 
 
-def _services_using_unadoptable_secrets(
-    secret: DesiredSecret, view: SwarmView
-) -> tuple[set[str], set[str]]:
-    """Return the services of those Docker secrets that the entry lists, and the others."""
-    users: set[str] = set()
-    for docker in _unadoptable_secrets(secret, view):
-        users.update(service.name for service in view.services_by_secret[docker.id])
-    listed = {mapping.service for mapping in secret.services}
-    return users & listed, users - listed
-
-
 def _describe_unadoptable_in_use(secret: DesiredSecret, view: SwarmView) -> str | None:
     """Say what becomes of the services whose Docker secrets cannot be adopted; None without any."""
     from bridge.decide.versions.adoption import why_not_adoptable
 
-    listed, unlisted = _services_using_unadoptable_secrets(secret, view)
-    if not (listed or unlisted):
+    users: set[str] = set()
+    for docker in _unadoptable_secrets(secret, view):
+        users.update(service.name for service in view.services_by_secret[docker.id])
+    if not users:
         return None
+    in_entry = {mapping.service for mapping in secret.services}
+    listed, unlisted = users & in_entry, users - in_entry
     sentences = [why_not_adoptable(secret)]
     if listed:
         sentences.append(_service_restart_message(listed))
@@ -407,7 +397,3 @@ def _comparison_json(compared: HandMadeComparison) -> dict[str, Any]:
         "differs_in_newline_from": compared.near.version if compared.near else None,
         "services": list(compared.services),
     }
-
-
-def _print_nothing(_text: str) -> None:
-    """Drop a progress line, since ``--json`` promises a single document."""

@@ -181,13 +181,15 @@ def _command_to_copy_from_other_nodes(
     values = [outcome.value for outcome in outcomes if outcome.needs_archive]
     if not values:
         return None
-    words = [Launcher.of(os.environ).file.name if was_started_by_launcher() else "vault-bridge"]
+    arguments = [Launcher.of(os.environ).file.name if was_started_by_launcher() else "vault-bridge"]
     if config != os.environ.get("BRIDGE_CONFIG", DEFAULT_CONFIG):
-        words += ["-c", config]
-    words += ["adopt", *names, "--copy", "--from", "-"]
+        arguments += ["-c", config]
+    arguments += ["adopt", *names, "--copy", "--from", "-"]
     if dry_run:
-        words.append("--dry-run")
-    return f"{shell_command_to_archive_secret_files(values, this_host())} | {encode.shell(*words)}"
+        arguments.append("--dry-run")
+    return (
+        f"{shell_command_to_archive_secret_files(values, this_host())} | {encode.shell(*arguments)}"
+    )
 
 
 def _describe_copy_outcome(outcome: CopyOutcome, *, dry_run: bool) -> str:

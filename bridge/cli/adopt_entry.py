@@ -33,7 +33,7 @@ def why_guard_would_refuse_adoption(
     Args:
         desired: The configuration, without the secrets of its trees.
         config: Its file.
-        patterns, owners: As for ``compare``.
+        patterns, owners: As for ``compare_with_vault``.
     """
     if why_not_adoptable(secret):
         return None  # only its aliases are handed over, which the guard allows

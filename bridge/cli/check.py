@@ -14,7 +14,6 @@ from bridge.cli.shared import Options, command, console, print_json
 if TYPE_CHECKING:
     from bridge.check import Finding
     from bridge.config import Configuration
-    from bridge.config.yaml_file import YamlDocument as YamlSource
 
 
 @command
@@ -82,16 +81,10 @@ def run_checks(
 
     findings = check_all(configuration.desired, configuration.settings, time.time(), values=values)
     source = read_with_includes(options.config)
-    located = [
-        _with_config_file_and_line(finding, source)
-        for finding in with_stack_findings(options.config, findings)
-    ]
+    located = []
+    for finding in with_stack_findings(options.config, findings):
+        file, line = source.file_and_line(finding.where)
+        located.append(replace(finding, place=(file, line)) if line else finding)
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables
     return located + [Finding(Level.WARNING, "environment", message) for message in ignored]
-
-
-def _with_config_file_and_line(finding: Finding, source: YamlSource) -> Finding:
-    """Add to a finding the file and line of the configuration key that it concerns."""
-    file, line = source.file_and_line(finding.where)
-    return replace(finding, place=(file, line)) if line else finding

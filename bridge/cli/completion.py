@@ -57,35 +57,28 @@ def complete_configured_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of the secrets in the configuration."""
-    return _completions_within_timeout(
-        prefix, lambda: _configured_secret_names(_config_file(context))
-    )
+    return _completions_within_timeout(context, prefix, _configured_secret_names)
 
 
 def complete_unmapped_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of mirrored secrets that are missing from the configuration."""
-    return _completions_within_timeout(
-        prefix, lambda: _mirrored_names_without_entry(_config_file(context))
-    )
-
-
-def _config_file(context: click.Context) -> str:
-    options = context.obj
-    return (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
+    return _completions_within_timeout(context, prefix, _mirrored_names_without_entry)
 
 
 def _completions_within_timeout(
-    prefix: str, names: Callable[[], Iterable[str]]
+    context: click.Context, prefix: str, names_for_config: Callable[[str], Iterable[str]]
 ) -> list[CompletionItem]:
     import bridge.config.include  # noqa: F401 - on a busy machine, this alone exceeds the timeout
 
+    options = context.obj
+    file = (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
     candidates: list[str] = []
 
     def read_names() -> None:
         with suppress(Exception):
-            candidates.extend(names())
+            candidates.extend(names_for_config(file))
 
     thread = threading.Thread(target=read_names, daemon=True)
     thread.start()

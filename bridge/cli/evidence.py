@@ -97,7 +97,12 @@ def evidence(
 
     # Without the configuration, neither a truncated log nor a forged signature is noticed.
     online = not offline and os.access(options.config, os.R_OK)
-    configuration = _load_configuration(options, needed=online or not files)
+    try:
+        configuration = options.load()
+    except ConfigError:
+        if online or not files:
+            raise
+        configuration = None
     verdict, notes = _verify_evidence_log(
         configuration, files, public_key=public_key, partial=partial, offline=offline
     )
@@ -256,16 +261,6 @@ def _print_records(records: Sequence[Record]) -> None:
 # --- reading the records --------------------------------------------------------------------------
 
 
-def _load_configuration(options: Options, *, needed: bool) -> Configuration | None:
-    """Return the configuration; None if it cannot be loaded and is not needed."""
-    try:
-        return options.load()
-    except ConfigError:
-        if needed:
-            raise
-        return None
-
-
 def _configured_audit_files(configuration: Configuration | None) -> tuple[str, ...]:
     """Return the configured ``audit.file`` and its rotated files."""
     audit = configuration.settings.audit if configuration else None
@@ -404,7 +399,13 @@ def _open_signature_verifier(
 ) -> Iterator[tuple[SignatureCheck | None, str]]:
     """Yield a signature check and the verifier's name; None and empty if there is no verifier."""
     if public_key:
-        yield _verifier_from_public_key(public_key), f"the public key in {public_key}"
+        from bridge.evidence.public_key import signature_check_from_keys
+
+        try:
+            content = read_text(public_key).encode()
+        except OSError as error:
+            raise _unreadable_file_error(public_key, error) from None
+        yield signature_check_from_keys(content, public_key), f"the public key in {public_key}"
     elif (
         configuration and not offline and (audit := configuration.settings.audit) and audit.transit
     ):
@@ -461,16 +462,6 @@ def _read_audit_head_from_swarm(
 
 
 _NOT_COMPARED = "the end of the chain was not compared with the swarm"
-
-
-def _verifier_from_public_key(name: str) -> SignatureCheck:
-    from bridge.evidence.public_key import signature_check_from_keys
-
-    try:
-        content = read_text(name).encode()
-    except OSError as error:
-        raise _unreadable_file_error(name, error) from None
-    return signature_check_from_keys(content, name)
 
 
 _WITHOUT_VAULT = (

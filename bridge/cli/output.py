@@ -14,6 +14,10 @@ def say(text: str = "", *, err: bool = False) -> None:
     click.echo(encode.terminal(text), err=err)
 
 
+def say_nothing(_text: str) -> None:
+    """Drop a progress line, since ``--json`` promises a single document."""
+
+
 def print_csv(text: str) -> None:
     """Print CSV exactly, unless it goes to a terminal."""
     text = encode.terminal(text) if sys.stdout.isatty() else text

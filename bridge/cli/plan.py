@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 
 
 @command
-@click.option("--exit-code", "tell", is_flag=True, help="Exit with 10 if there are changes.")
+@click.option(
+    "--exit-code", "exit_on_changes", is_flag=True, help="Exit with 10 if there are changes."
+)
 @click.option("--now", is_flag=True, help="Plan as `sync --apply-fields` would act.")
 @click.option("--vault", "ask_vault", is_flag=True, help="Query Vault, even if a bridge runs here.")
 @click.option(
@@ -44,7 +46,13 @@ if TYPE_CHECKING:
 )
 @click.pass_obj
 def plan(
-    options: Options, *, tell: bool, now: bool, ask_vault: bool, out: Path | None, form: str
+    options: Options,
+    *,
+    exit_on_changes: bool,
+    now: bool,
+    ask_vault: bool,
+    out: Path | None,
+    form: str,
 ) -> None:
     """Show what will be done, and what is held and why; change nothing.
 
@@ -90,7 +98,7 @@ def plan(
         print_snapshot_age(snapshot, output, at)
         if out:
             output.print(_plan_written_message(out, from_local_bridge=snapshot is not None))
-    if tell and forecast.changes:
+    if exit_on_changes and forecast.changes:
         sys.exit(Exit.CHANGES)
     sys.exit(exit_code(forecast))
 

@@ -80,7 +80,13 @@ def render(
     if own and (env or compose_version or instance):
         raise click.UsageError("--own is a file of its own, with the stack's version")
     if own:
-        _print_compose_override_for_own_configs(options)
+        from bridge.runtime.text_files import read_bytes
+        from bridge.setup.render import own_config_override
+
+        own_instance, config = options.load().desired.instance, Path(options.config)
+        with unreadable_as_usage_error(config):
+            content = read_bytes(config)
+        click.echo(own_config_override(own_instance, config.name, content), nl=False)
         return
     absent = _print_current_secret_names(
         options, read_stack(files, stack), compose_version, instance, env=env
@@ -92,16 +98,6 @@ def render(
             err=True,
         )
         sys.exit(Exit.HELD)
-
-
-def _print_compose_override_for_own_configs(options: Options) -> None:
-    from bridge.runtime.text_files import read_bytes
-    from bridge.setup.render import own_config_override
-
-    instance, config = options.load().desired.instance, Path(options.config)
-    with unreadable_as_usage_error(config):
-        content = read_bytes(config)
-    click.echo(own_config_override(instance, config.name, content), nl=False)
 
 
 def _print_current_secret_names(

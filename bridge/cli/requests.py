@@ -15,7 +15,7 @@ import click
 
 from bridge import encode
 from bridge.cli.completion import complete_configured_names, complete_unmapped_names
-from bridge.cli.output import say
+from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import (
     Duration,
     OptionalValue,
@@ -343,7 +343,7 @@ def _wait_for_result(
     screen = options.screen(only=name)
     screen.configure(configuration)
     print_progress = (
-        _print_nothing if options.as_json else screen.set_waiting_message if screen.live else say
+        say_nothing if options.as_json else screen.set_waiting_message if screen.live else say
     )
     with closing(screen):
         return wait_for_request(
@@ -383,10 +383,6 @@ def _report_outcome(
         for line in lines:
             say(encode.line(line), err=True)
     return code
-
-
-def _print_nothing(_text: str) -> None:
-    """Drop a progress line."""
 
 
 @_as_request_command(wait=None, urgent=True)

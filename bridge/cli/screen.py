@@ -173,7 +173,12 @@ class Screen:
 
     def _render(self) -> Text:
         width, height = self._console.size
-        self._erase_wrapped_rows(width)
+        # A terminal that is narrowed wraps long lines into several rows, while rich erases only as
+        # many rows as it wrote. So erase the others.
+        wrapped_rows = sum(max(0, length - 1) // width for length in self._line_lengths)
+        if wrapped_rows and not os.environ.keys() & _TRUNCATING_TERMINALS:
+            up = ((ControlType.CURSOR_UP, 1), (ControlType.ERASE_IN_LINE, 2))
+            self._console.control(Control((ControlType.ERASE_IN_LINE, 2), *up * wrapped_rows))
         waiting_for = (
             "Exiting after the current request" if self.is_stopping() else self._waiting_for
         )
@@ -183,17 +188,6 @@ class Screen:
             lines = live_lines(self.progress, time.time(), width, height)
         self._line_lengths = [cell_len(line) for line in lines.plain.split("\n")]
         return lines
-
-    def _erase_wrapped_rows(self, width: int) -> None:
-        """Erase the extra rows that appear when the terminal is narrowed.
-
-        The terminal wraps long lines into several rows, while rich erases only as many rows as it
-        wrote.
-        """
-        wrapped_rows = sum(max(0, length - 1) // width for length in self._line_lengths)
-        if wrapped_rows and not os.environ.keys() & _TRUNCATING_TERMINALS:
-            up = ((ControlType.CURSOR_UP, 1), (ControlType.ERASE_IN_LINE, 2))
-            self._console.control(Control((ControlType.ERASE_IN_LINE, 2), *up * wrapped_rows))
 
 
 _TRUNCATING_TERMINALS = {"XTERM_VERSION", "STY"}

@@ -114,12 +114,6 @@ class Options:
     log_level: str = ""
     log_format: str = ""
 
-    def configure_logging(self) -> None:
-        """Set up the log with these options."""
-        level = self.log_level or ("debug" if self.verbose else "")
-        form = self.log_format or ("json" if self.as_json else "")
-        logs.configure(level=level, form=form)
-
     @property
     def shows_live_progress(self) -> bool:
         """Whether stderr is a terminal, and no option asks for the log there.
@@ -321,17 +315,19 @@ class _Command(click.Command):
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
-        name = self._command_path_words(ctx)[0]
+        name = self._command_path(ctx)[0]
         if name not in _PORTABLE and not is_linux():
             raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
-        options.configure_logging()
+        level = options.log_level or ("debug" if options.verbose else "")
+        form = options.log_format or ("json" if options.as_json else "")
+        logs.configure(level=level, form=form)
         ctx.obj = replace(
             options, config=prepare_launched_command(options.config, str(self.name), ctx.params)
         )
         return super().invoke(ctx)
 
-    def _command_path_words(self, ctx: click.Context) -> list[str]:
+    def _command_path(self, ctx: click.Context) -> list[str]:
         """Return the words that name the command, such as ``config`` and ``show``."""
         names, parent = [str(self.name)], ctx.parent
         while parent and parent.parent:
@@ -340,7 +336,7 @@ class _Command(click.Command):
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the examples last, just above the prompt."""
-        examples = EXAMPLES.get(" ".join(self._command_path_words(ctx)), {})
+        examples = EXAMPLES.get(" ".join(self._command_path(ctx)), {})
         with formatter.section("Examples"):
             for description, line in examples.items():
                 formatter.write(f"{'':{formatter.current_indent}}# {description}\n")

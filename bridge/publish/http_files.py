@@ -37,12 +37,12 @@ class AutoReloadedValue(Generic[_T]):
         self._files = files
         self._load = load
         self._log = log
-        self._last_stamps: object = self._file_fingerprints()
+        self._last_stamps: object = tuple(map(_file_fingerprint, self._files))
         self._value = load()
 
     def __call__(self) -> _T:
         """Return the current value, or the last good one while the files are unusable."""
-        stamps = self._file_fingerprints()
+        stamps = tuple(map(_file_fingerprint, self._files))
         if stamps != self._last_stamps:
             self._last_stamps = stamps
             try:
@@ -51,12 +51,9 @@ class AutoReloadedValue(Generic[_T]):
                 self._log.warning(Event.HTTP_FILE_REJECTED, message=str(error))
         return self._value
 
-    def _file_fingerprints(self) -> tuple[object, ...]:
-        """Return each file's inode, modification time and size; a symlink may get a new target."""
-        return tuple(_file_fingerprint(path) for path in self._files)
-
 
 def _file_fingerprint(path: str) -> object:
+    """Return a file's inode, modification time and size; a symlink may get a new target."""
     try:
         stat = Path(path).stat()
     except OSError:

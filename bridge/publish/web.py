@@ -156,8 +156,12 @@ class _Listener:
         while not self._stopping.is_set():
             try:
                 self._listen()
-            except (OSError, BridgeError) as error:
-                self._log_failure(self._error_message(error))
+            except BridgeError as error:
+                self._log_failure(str(error))
+            except OSError as error:
+                address = f"{self.settings.host}:{self.settings.port}"
+                cause = error.strerror or type(error).__name__
+                self._log_failure(f"cannot listen on {address} ({cause})")
             except Exception as error:  # noqa: BLE001 - rotations continue, and the loop retries
                 self._log_failure(f"unexpected error: {describe_traceback(error)}")
             self._stopping.wait(LISTEN_RETRY_SECONDS)
@@ -198,10 +202,13 @@ class _Listener:
                 return HttpResponse.of_text("there is nothing here", 404)
             return self._web.answer(page, query, headers.get("accept", ""))
 
-        family, address = _resolve_address(settings.host, settings.port)
+        addresses = socket.getaddrinfo(
+            settings.host, settings.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
+        )
+        family, _, _, _, address = addresses[0]
         dual_stack = settings.host == "::" and socket.has_dualstack_ipv6()
         listener = socket.create_server(
-            address, family=family, backlog=BACKLOG, dualstack_ipv6=dual_stack
+            address[:2], family=family, backlog=BACKLOG, dualstack_ipv6=dual_stack
         )
         server = WebServer(respond, tls_context, self._log)
         with self._lock:
@@ -219,12 +226,6 @@ class _Listener:
         finally:
             listener.close()
 
-    def _error_message(self, error: Exception) -> str:
-        if isinstance(error, BridgeError):
-            return str(error)
-        message = getattr(error, "strerror", None) or type(error).__name__
-        return f"cannot listen on {self.settings.host}:{self.settings.port} ({message})"
-
     def _log_failure(self, message: str) -> None:
         """Log why the server cannot listen, unless the same message was logged last."""
         if message != self._logged_message:
@@ -233,14 +234,6 @@ class _Listener:
                 Event.HTTP_FAILED,
                 message=f"{message}: see `http`; it is tried again every few seconds",
             )
-
-
-def _resolve_address(host: str, port: int) -> tuple[socket.AddressFamily, tuple[str, int]]:
-    """Return the family and address to bind. Raises ``OSError`` for an unknown name."""
-    flags = socket.AI_PASSIVE
-    addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
-    family, _, _, _, address = addresses[0]
-    return family, (str(address[0]), int(address[1]))
 
 
 _ALL_INTERFACES = frozenset(("0.0.0.0", "::"))  # noqa: S104 - compared, and not listened on
@@ -266,12 +259,8 @@ def is_allowed_host(host: str, listens_on: str) -> bool:
         return False
     if not host or listens_on in _ALL_INTERFACES or name == listens_on.lower().rstrip("."):
         return True
-    return name == "localhost" or name.endswith(".localhost") or _is_ip_address(name)
-
-
-def _is_ip_address(name: str) -> bool:
     try:
         ipaddress.ip_address(name)
     except ValueError:
-        return False
+        return name == "localhost" or name.endswith(".localhost")
     return True

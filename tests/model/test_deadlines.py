@@ -168,7 +168,7 @@ class Site(Bench):
     def alarm(self):
         """Return the text that a pager gets; None while the alarm is off."""
         report = CycleReport(at=self.clock(), took=0.0, world=self.former, plan=self.plan)
-        for problem, text in problems_of(report, "default").items():
+        for problem, text in problems_of(report).items():
             if (problem.place.event, problem.cause) == (Topic.LEASE_DANGER, Reason.LEASE_ENDING):
                 return text
         return None

@@ -180,16 +180,13 @@ class PendingVaultSetup:
             self.place.put(ROLE_ID, self.admin.role_id(self.role).encode())
             log(f"{self.place.name(ROLE_ID)}: written")
         if SECRET_ID in self.missing:
-            self._put_secret_id()
+            secret_id = self.admin.new_secret_id(self.role)
+            try:
+                self.place.put(SECRET_ID, secret_id.value.reveal())
+            except BaseException:
+                self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
+                raise
             log(f"{self.place.name(SECRET_ID)}: written")
-
-    def _put_secret_id(self) -> None:
-        secret_id = self.admin.new_secret_id(self.role)
-        try:
-            self.place.put(SECRET_ID, secret_id.value.reveal())
-        except BaseException:
-            self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
-            raise
 
 
 def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:

@@ -37,8 +37,12 @@ def with_external_networks(given: InitOptions, answers: Answers, stack_file: Pat
             )
     present: tuple[str, ...] = ()
     if given.existing and stack_file.exists():
+        from bridge.sidecar.stack_file import read_stack
+
         # A stack that is written again, as for --publish, must not lose its way to Vault.
-        present = _external_networks(stack_file)
+        with suppress(ConfigError):  # `init` is also the way to replace a broken file
+            stack = read_stack(stack_file, {**os.environ, "BRIDGE_IMAGE": "any"})
+            present = stack.networking.external
         if set(given.networks) - set(present) and not (given.force and given.writes_stack):
             raise click.UsageError(
                 f"--network rewrites {stack_file}: save your edits, and add --write-stack --force"
@@ -47,14 +51,6 @@ def with_external_networks(given: InitOptions, answers: Answers, stack_file: Pat
 
 
 _NAME = re.compile(r"[a-zA-Z0-9][\w.-]*", re.ASCII)
-
-
-def _external_networks(stack_file: Path) -> tuple[str, ...]:
-    from bridge.sidecar.stack_file import read_stack
-
-    with suppress(ConfigError):  # `init` is also the way to replace a broken file
-        return read_stack(stack_file, {**os.environ, "BRIDGE_IMAGE": "any"}).networking.external
-    return ()
 
 
 def warn_of_loopback_vault_address(answers: Answers) -> None:

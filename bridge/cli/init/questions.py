@@ -195,15 +195,14 @@ def answers_from_configuration(
         click.UsageError: The bridge is to run as the stack, but the configuration names files or
             an engine that the stack does not have.
     """
-    from bridge.setup.first_config import PROXY_ADDRESS, Answers
+    from bridge.setup.first_config import CREDENTIALS, PROXY_ADDRESS, Answers
 
     vault, host = configuration.settings.vault, configuration.settings.docker.host
     stack = run_as == "stack" if run_as else host == PROXY_ADDRESS
-    method, files = _auth_method_and_files(vault.auth)
     answers = Answers(
         address=vault.address,
         namespace=vault.namespace,
-        method=method,
+        method=vault.auth.key,
         auth_mount=vault.auth.mount,
         instance=configuration.desired.instance,
         policy=vault.policy,
@@ -213,35 +212,26 @@ def answers_from_configuration(
     )
     if stack:
         expected = [
-            (f"vault.auth.{key}", file, answers.file(purpose)) for key, purpose, file in files
+            (f"vault.auth.{key}", str(getattr(vault.auth, key)), answers.file(purpose))
+            for key, purpose in CREDENTIALS[vault.auth.key]
         ]
         expected += [("docker.host", host, PROXY_ADDRESS)]
         expected += [("vault.ca_file", vault.ca_file, answers.file("vault_ca"))] * bool(answers.ca)
-        _require_config_matches_stack(expected)
+        mismatches = [
+            f"{key} is {actual}, and {in_stack} there"
+            for key, actual, in_stack in expected
+            if actual != in_stack
+        ]
+        if mismatches:
+            raise click.UsageError(
+                f"the configuration is not for the stack: {'; '.join(mismatches)}. Change it, or"
+                " use --run-as machine"
+            )
     return answers
-
-
-def _require_config_matches_stack(expected: list[tuple[str, str, str]]) -> None:
-    mismatches = [
-        f"{key} is {actual}, and {in_stack} there"
-        for key, actual, in_stack in expected
-        if actual != in_stack
-    ]
-    if mismatches:
-        raise click.UsageError(
-            f"the configuration is not for the stack: {'; '.join(mismatches)}. Change it, or use"
-            " --run-as machine"
-        )
 
 
 def credential_files(auth: Auth) -> dict[str, Path]:
     """Return the files with the bridge's credential, by their purpose."""
-    return {purpose: Path(file) for _, purpose, file in _auth_method_and_files(auth)[1]}
-
-
-def _auth_method_and_files(auth: Auth) -> tuple[str, tuple[tuple[str, str, str], ...]]:
-    """Return the login method, and the key, purpose and path of each of its files."""
     from bridge.setup.first_config import CREDENTIALS
 
-    files = ((key, purpose, str(getattr(auth, key))) for key, purpose in CREDENTIALS[auth.key])
-    return auth.key, tuple(files)
+    return {purpose: Path(str(getattr(auth, key))) for key, purpose in CREDENTIALS[auth.key]}

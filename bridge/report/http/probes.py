@@ -55,7 +55,13 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
     The last two apply only to the leader, since a standby reports only about itself.
     """
     reasons = list(_unready_reasons(bridge_state))
-    notes = list(_vault_error_notes(bridge_state.seen))
+    notes = []
+    report = bridge_state.seen
+    if report is not None and report.world is not None and not _awaits_first_vault_read(report):
+        # Only a note: neither a restart nor another bridge would solve a problem of Vault.
+        vault_error = vault_problem_message(report.world.vault)
+        if vault_error:
+            notes.append(vault_error)
     if outage := bridge_state.vitals.outage:
         notes.append(describe_outage(outage))
     document = {
@@ -142,18 +148,6 @@ def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
 
 def _awaits_first_vault_read(report: CycleReport) -> bool:
     return report.world is not None and is_first_read_pending(report.world.vault)
-
-
-def _vault_error_notes(report: CycleReport | None) -> Iterator[str]:
-    """Yield Vault's error message, if any, as a note for the answer of the readiness probe.
-
-    The bridge still counts as ready, because neither a restart nor another bridge would solve a
-    problem of Vault.
-    """
-    if report is not None and report.world is not None and not _awaits_first_vault_read(report):
-        vault_error = vault_problem_message(report.world.vault)
-        if vault_error:
-            yield vault_error
 
 
 def problems_needing_operator(report: CycleReport) -> Iterator[str]:

@@ -180,18 +180,20 @@ class Metrics:
 
     # --- answering scrapes -----------------------------------------------------------------------
 
-    def page(self, known: BridgeState) -> HttpResponse:
+    def page(self, bridge_state: BridgeState) -> HttpResponse:
         """Return all metrics, in Prometheus' text format or in that of OpenMetrics."""
         content_type = (
-            OPEN_METRICS if "application/openmetrics-text" in known.accept else PROMETHEUS_TEXT
+            OPEN_METRICS
+            if "application/openmetrics-text" in bridge_state.accept
+            else PROMETHEUS_TEXT
         )
         counters = _serialize_metrics(self._registry.collect(), content_type)
-        own_metrics = _serialize_metrics(self._metrics_of_this_bridge(known), content_type)
+        own_metrics = _serialize_metrics(self._metrics_of_this_bridge(bridge_state), content_type)
         trailer = _EOF if content_type == OPEN_METRICS else b""
         return HttpResponse(
             200,
             content_type,
-            counters + own_metrics + self._leader_metrics(known, content_type) + trailer,
+            counters + own_metrics + self._leader_metrics(bridge_state, content_type) + trailer,
         )
 
     def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:

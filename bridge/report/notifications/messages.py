@@ -44,10 +44,13 @@ def problem_message(
         {_subject_name(subject): text for subject, text in descriptions.items()}
     )
     lines += [facts.first_end] if facts.first_end and cause in VAULT_UNAVAILABLE else []
+    last_sentence = "`vault-bridge status` shows more."
+    if cause == SWARM_UNAVAILABLE:
+        last_sentence = "Services keep what they have; nothing is rotated until a manager answers."
     footer = [
         "",
         *_remedy_lines(cause, descriptions, facts),
-        f"Since {timestamp(since)}. {_last_sentence_of_notification(cause)}",
+        f"Since {timestamp(since)}. {last_sentence}",
     ]
     message = _build_notification(
         event, [subject.secret for subject in descriptions], cause, lines + footer, facts.instance
@@ -183,9 +186,3 @@ def _advice_for_problem(
     if reason not in (condition.reason, condition.cause) and not is_alarm:
         condition = replace(condition, reason=reason, cause=None, deadline=None)
     return next_step(without_lease_ids(condition), name=name, service=service)
-
-
-def _last_sentence_of_notification(cause: str) -> str:
-    if cause == SWARM_UNAVAILABLE:
-        return "Services keep what they have; nothing is rotated until a manager answers."
-    return "`vault-bridge status` shows more."

@@ -117,7 +117,7 @@ def cycle_facts(report: CycleReport, instance: str) -> CycleFacts:
         instance=instance,
         leads=report.leads,
         failed=report.plan is None and bool(report.trouble),
-        troubles=problems_of(report, instance),
+        troubles=problems_of(report),
         happened=one_off_events_of(report, instance),
         rolling=frozenset(c.name for c in conditions if _is_rolling(c)),
         kinds={condition.name: condition.kind for condition in conditions},
@@ -133,12 +133,11 @@ def _is_rolling(condition: Condition) -> bool:
     return State.ROLLING in states
 
 
-def problems_of(report: CycleReport, instance: str) -> dict[Problem, str]:
+def problems_of(report: CycleReport) -> dict[Problem, str]:
     """Return the problems to notify about after a cycle, each with its description.
 
     If the cycle failed, the states of the secrets are unknown, so only its failure is returned.
     """
-    del instance
     if report.outage:
         return _outage_problems(report.outage, report.trouble, report.at)
     if report.plan is None or report.world is None:

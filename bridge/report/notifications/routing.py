@@ -337,20 +337,9 @@ def _notify_one_off_events(
         messages.append(event_message(event, cause, descriptions, facts.at, facts.instance))
         sent[event, cause] = facts.at
         if event == Topic.LEASE_DANGER:
-            state = _with_events_as_open_problems(state, group)
+            # It counts as a reported problem, so that a *recovered* message follows later.
+            opened = {Problem(ProblemSubject(event, each.secret, ""), cause) for each in group}
+            subjects = {problem.place for problem in opened}
+            resolved = {key: at for key, at in state.over.items() if key not in subjects}
+            state = replace(state, told=state.told | opened, over=resolved)
     return messages, replace(state, happened=tuple(waiting), sent=sent)
-
-
-def _with_events_as_open_problems(
-    state: ReceiverState, one_off_events: Iterable[OneOffEvent]
-) -> ReceiverState:
-    """Record one-off events as if they were reported problems.
-
-    The receiver then gets a *recovered* message for them later, as it does for lasting problems.
-    """
-    opened = {
-        Problem(ProblemSubject(each.event, each.secret, ""), each.cause) for each in one_off_events
-    }
-    subjects = {problem.place for problem in opened}
-    resolved = {subject: since for subject, since in state.over.items() if subject not in subjects}
-    return replace(state, told=state.told | opened, over=resolved)

@@ -98,7 +98,10 @@ def updated_progress(
         return replace(before, ended=(), created=(), leader=leader, trouble=error)
     plan, swarm = report.plan, report.world.swarm
     conditions = [c for c in plan.conditions if only in ("", c.name)]
-    services = _conditions_by_service(conditions)
+    services: dict[str, dict[str, ServiceCondition]] = {}
+    for condition in conditions:
+        for service in condition.services:
+            services.setdefault(service.name, {})[condition.name] = service
     rolls = (
         {}
         if plan.finished
@@ -144,14 +147,6 @@ _ServiceConditions = Mapping[str, ServiceCondition]
 """The conditions of one service, by the name of the secret."""
 
 _Conditions = Mapping[str, _ServiceConditions]
-
-
-def _conditions_by_service(conditions: Collection[Condition]) -> _Conditions:
-    by_service: dict[str, dict[str, ServiceCondition]] = {}
-    for condition in conditions:
-        for service in condition.services:
-            by_service.setdefault(service.name, {})[condition.name] = service
-    return by_service
 
 
 def _rollout_progress_by_service(
