@@ -167,21 +167,18 @@ def _without_useless_steps(steps: Steps, condition: Condition, cause: Reason) ->
     """
     follows = False
     for step in steps:
-        if step.applies_to(condition.kind) and not _is_step_useless(step, condition, cause):
+        match step.action:
+            case Command(to=None, for_all=False) as command:
+                is_useless = command.name_with_flag in condition.futile_commands
+            case Setting() as setting:
+                is_useless = setting in condition.configured
+            case Write():
+                # The pipeline has written the next lease already.
+                is_useless = cause == Reason.LEASE_ENDING and condition.has_newer_version_in_vault
+            case _:
+                is_useless = False
+        if step.applies_to(condition.kind) and not is_useless:
             yield replace(step, then=True) if follows else step
             follows = False
         elif step.then:
             follows = True
-
-
-def _is_step_useless(step: Step, condition: Condition, cause: Reason) -> bool:
-    match step.action:
-        case Command(to=None, for_all=False) as command:
-            return command.name_with_flag in condition.futile_commands
-        case Setting() as setting:
-            return setting in condition.configured
-        case Write():
-            # The pipeline has written the next lease already.
-            return cause == Reason.LEASE_ENDING and condition.has_newer_version_in_vault
-        case _:
-            return False

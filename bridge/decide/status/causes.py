@@ -26,6 +26,11 @@ from bridge.model.reasons import (
 )
 from bridge.model.vault.view import NOT_QUERIED
 
+_FIXED_BY_NEW_VALUE = {
+    Reason.CHANGED_MEANWHILE,
+    *(reason for reason in Reason if reason.family == ReasonFamily.FAILED),
+}
+
 
 def root_cause_of(row: StatusRow, findings: SecretFindings, context: Context) -> Reason | None:
     """Return the underlying cause of a secret's status; None if its reason is the whole cause.
@@ -133,7 +138,7 @@ def _why_services_lack_working_value(
     # A withdrawal is not the cause: the version had failed before it was withdrawn.
     if inner is None or inner.alert == Alert.NO or inner.family == ReasonFamily.WITHDRAWN:
         return None
-    return inner if _is_fixed_by_new_value(shown.reason) else None
+    return inner if shown.reason in _FIXED_BY_NEW_VALUE else None
 
 
 def _why_tasks_fail(row: StatusRow) -> Reason | None:
@@ -141,10 +146,6 @@ def _why_tasks_fail(row: StatusRow) -> Reason | None:
         if service.is_broken_until_updated or hold.reason == Reason.RELEASE_FAILED:
             return hold.reason
     return Reason.LEASE_VANISHED if row.has_service_with_lost_credential() else None
-
-
-def _is_fixed_by_new_value(reason: Reason) -> bool:
-    return reason.family == ReasonFamily.FAILED or reason == Reason.CHANGED_MEANWHILE
 
 
 def _first_hold_about_expiring_credential(row: StatusRow) -> Hold | None:
@@ -185,11 +186,15 @@ def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | N
     if not row.deadlines or has_lost_credential(row.deadlines):
         return None
     obstacle = _hold_blocking_next_version(row, context)
-    if (
-        row.target is None
-        or _first_hold_about_expiring_credential(row)
-        or _hold_lasts_until_expiry(obstacle)
-    ):
+    lasts_until_expiry = (
+        obstacle is not None
+        and obstacle.reason.expiry != EffectOfExpiry.LIFTS
+        # The next try comes before the expiry.
+        and obstacle.reason != Reason.ROLL_FAILED
+        # An outage of Vault has one line for all secrets, which names the first expiry.
+        and obstacle.reason.family != ReasonFamily.VAULT_AWAY
+    )
+    if row.target is None or _first_hold_about_expiring_credential(row) or lasts_until_expiry:
         return earliest_credential_expiry(row.deadlines, context)
     return None
 
@@ -206,12 +211,3 @@ def _hold_blocking_next_version(row: StatusRow, context: Context) -> Hold | None
     if context.vault.paths.get(target.secret.source) == NOT_QUERIED:
         return None  # nothing is known about Vault
     return target.hold
-
-
-def _hold_lasts_until_expiry(obstacle: Hold | None) -> bool:
-    if obstacle is None or obstacle.reason.expiry == EffectOfExpiry.LIFTS:
-        return False
-    if obstacle.reason == Reason.ROLL_FAILED:
-        return False  # the next try comes before the expiry
-    # An outage of Vault has one line for all secrets, which names the first expiry.
-    return obstacle.reason.family != ReasonFamily.VAULT_AWAY

@@ -26,7 +26,7 @@ from bridge.decide.versions.overdue import oldest_running_content_date, oldest_r
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.conditions import Condition, HandMadeUse, ServiceCondition
+from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.findings import outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
@@ -63,6 +63,7 @@ def build_condition(
     message = with_causes_in_message(message, row, shown)
 
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
+    ageless_files = target.secret.never_rotated_files if target else None
     source = _source_of(row, versions, context)
     running = oldest_running_version(versions, context.world)
     freed = _freed_values(target, findings, context) if target else []
@@ -92,9 +93,9 @@ def build_condition(
             if values.is_compared and not values.is_whole
         ),
         has_files=bool(versions and versions[0].file),
-        hand_made=_hand_made_uses(name, source, context) if source and context.hand_made else (),
+        hand_made=hand_made_uses(name, source, context) if source and context.hand_made else (),
         rotation=_name_of_latest_rotation(target, context.instance) if target else "",
-        created=_content_date_of_running_version(versions, target, context),
+        created=oldest_running_content_date(versions, context.world, ageless_files),
         changed=last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
         overdue=row.is_overdue,
@@ -121,14 +122,6 @@ def _source_of(
         return versions[0].identity.source
     folders = [tree.place for tree in context.desired.trees if tree.name == row.name]
     return folders[0] if len(folders) == 1 else None  # trees may share a pattern
-
-
-def _hand_made_uses(name: str, source: Source, context: Context) -> tuple[HandMadeUse, ...]:
-    hand_made = context.hand_made_secrets_of(source)
-    if source.leased:
-        # Each secret of a role has credentials of its own.
-        hand_made = tuple(each for each in hand_made if each.secret == name)
-    return hand_made_uses(hand_made, context.swarm)
 
 
 def _needs_no_advice(row: StatusRow, reason: Reason, services: Iterable[ServiceCondition]) -> bool:
@@ -165,14 +158,6 @@ def _version_numbers(
     """
     numbers = [version.identity.version for version in reversed(versions)]
     return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
-
-
-def _content_date_of_running_version(
-    versions: Sequence[SecretVersion], target: SecretTarget | None, context: Context
-) -> float | None:
-    if target is None:
-        return oldest_running_content_date(versions, context.world)
-    return oldest_running_content_date(versions, context.world, target.secret.never_rotated_files)
 
 
 def _freed_values(
@@ -245,20 +230,11 @@ def _name_of_latest_rotation(target: SecretTarget, instance: str) -> str:
 
     Logs and reports identify the rotation by this name. It is empty if there is no version.
     """
-    identity = _identity_of_newest_version(target)
-    if identity is None:
-        return ""
-    if target.mirrors and target.mirrors[0].identity == identity:
-        return target.mirrors[0].rotation  # the same name, cached between cycles
-    return rotation_name(instance, target.secret.name, identity)
-
-
-def _identity_of_newest_version(target: SecretTarget) -> Identity | None:
-    if isinstance(target.create, MintGeneration):
-        return Identity(
-            target.create.source, ROLE_PATH_CREATED, target.create.version, ROLE_PATH_CREATED
-        )
-    identities = [version.identity for version in target.mirrors[:1]]
-    if target.current and target.current not in identities:
-        identities.append(target.current)
-    return max(identities, default=None)
+    name = target.secret.name
+    if isinstance(mint := target.create, MintGeneration):
+        identity = Identity(mint.source, ROLE_PATH_CREATED, mint.version, ROLE_PATH_CREATED)
+        return rotation_name(instance, name, identity)
+    newest = target.mirrors[0] if target.mirrors else None
+    if target.current and (newest is None or target.current > newest.identity):
+        return rotation_name(instance, name, target.current)  # it is not mirrored yet
+    return newest.rotation if newest else ""

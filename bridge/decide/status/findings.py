@@ -186,8 +186,14 @@ def _version_findings(row: StatusRow, context: Context) -> Iterator[StatusFindin
         )
     elif failure := _failure_on_removed_service(target, context.swarm):
         yield failure
-    for rank, reason, message in _holds_on_next_rollout(row.name, context):
-        yield Hold(secret=row.name, reason=reason, message=message).as_finding(rank)
+
+    # These hold the next rollout, whether or not one is due.
+    if pause := pause_of(context.swarm.pauses, row.name):
+        yield Hold(secret=row.name, reason=Reason.PAUSED, message=pause.text).as_finding(
+            Rank.PAUSED
+        )
+    for rank, hold in holds_on_all_secrets(context).items():
+        yield replace(hold, secret=row.name).as_finding(rank)
 
 
 def _finding_of_version_hold(hold: Hold) -> StatusFinding:
@@ -198,14 +204,18 @@ def _finding_of_version_hold(hold: Hold) -> StatusFinding:
     return hold.as_finding(Rank.VERSION_AWAITED if hold.waits else Rank.VERSION_HELD)
 
 
-def _holds_on_next_rollout(name: str, context: Context) -> Iterator[tuple[Rank, Reason, str]]:
-    if pause := pause_of(context.swarm.pauses, name):
-        yield Rank.PAUSED, Reason.PAUSED, pause.text
+def holds_on_all_secrets(context: Context) -> dict[Rank, Hold]:
+    """Return the holds for a lost state config and for evidence that cannot be written, by rank."""
+    holds = {}
     if context.is_state_config_lost:
-        yield Rank.STATE_LOST, Reason.STATE_LOST, STATE_LOST_MESSAGE
-    audit = context.swarm.audit
-    if audit and audit.holds:
-        yield Rank.AUDIT_UNWRITABLE, Reason.AUDIT_UNWRITABLE, audit.trouble
+        holds[Rank.STATE_LOST] = Hold(
+            secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE
+        )
+    if (audit := context.swarm.audit) and audit.holds:
+        holds[Rank.AUDIT_UNWRITABLE] = Hold(
+            secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble
+        )
+    return holds
 
 
 def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> StatusFinding | None:

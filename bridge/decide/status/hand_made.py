@@ -7,9 +7,10 @@ hold.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.decision import Decision
 from bridge.decide.hand_made import HandMadeSecret
 from bridge.decide.services.files import service_files_of
@@ -29,9 +30,10 @@ from bridge.model.swarm.stack_files import (
     condition_that_it_is_related,
     renaming_step,
 )
-from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import is_named_like_hand_made_version
+from bridge.model.versions.source import Source
 
 
 def report_hand_made_secrets_in_use(
@@ -42,11 +44,17 @@ def report_hand_made_secrets_in_use(
     The report is a hold if the secret was rotated after that Docker secret was created, and
     otherwise a notice. There is one report for each pair of secret and service.
     """
+    left_in_use: dict[tuple[str, str], list[HandMadeSecret]] = {}
+    for each in hand_made:
+        if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
+            continue
+        for service in swarm.services_by_secret.get(each.docker_secret.id, ()):
+            if not _is_handled_by_rollout(each, service, instance, swarm):
+                left_in_use.setdefault((each.secret, service.id), []).append(each)
+
     holds: list[Hold] = []
     notices: list[Hold] = []
-    for (name, service_id), kept in group_by_key(
-        _hand_made_secrets_left_in_use(hand_made, instance, swarm)
-    ).items():
+    for (name, service_id), kept in left_in_use.items():
         service, versions = swarm.service_by_id[service_id], swarm.versions_of(instance, name)
         names = " and ".join(sorted(each.docker_secret.name for each in kept))
         report = Hold(
@@ -64,12 +72,13 @@ def report_hand_made_secrets_in_use(
     return Decision(holds=tuple(holds), notices=tuple(notices))
 
 
-def hand_made_uses(
-    hand_made: Iterable[HandMadeSecret], swarm: SwarmView
-) -> tuple[HandMadeUse, ...]:
-    """Return each hand-made Docker secret with the services that use it, for the status."""
+def hand_made_uses(name: str, source: Source, context: Context) -> tuple[HandMadeUse, ...]:
+    """Return each hand-made Docker secret that may hold a secret's value, with its services."""
+    swarm = context.swarm
     uses = []
-    for each in hand_made:
+    for each in context.hand_made_secrets_of(source):
+        if source.leased and each.secret != name:
+            continue  # each secret of a role has credentials of its own
         docker_secret = each.docker_secret
         users = swarm.services_by_secret.get(docker_secret.id, ())
         under_alias = swarm.hand_made_secrets_with_alias_name(each.entry) if each.entry else ()
@@ -82,23 +91,6 @@ def hand_made_uses(
             )
         )
     return tuple(uses)
-
-
-def _hand_made_secrets_left_in_use(
-    hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
-) -> Iterator[tuple[tuple[str, str], HandMadeSecret]]:
-    """Yield the hand-made Docker secrets that services use and that no rollout will replace.
-
-    Each item is ``((secret name, service id), hand-made secret)``. A Docker secret is left out
-    while it is being adopted. It is also left out if the service's rollout is held and already
-    reports the problem.
-    """
-    for each in hand_made:
-        if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
-            continue
-        for service in swarm.services_by_secret.get(each.docker_secret.id, ()):
-            if not _is_handled_by_rollout(each, service, instance, swarm):
-                yield (each.secret, service.id), each
 
 
 def _is_handled_by_rollout(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision
@@ -70,17 +70,8 @@ def _ranked_warnings(
         yield Rank.STALE_DEPLOY, Hold(secret=name, reason=Reason.STALE_DEPLOY, message=message)
     for notice in removal_notices(targets).values():
         yield Rank.VERSION_REMOVED, notice
-    for notice in name_clash_notices((target.secret.name for target in targets), context).values():
-        yield Rank.NAME_CLASH, notice
-
-
-def name_clash_notices(names: Iterable[str], context: Context) -> dict[str, Hold]:
-    """Return a hold for each secret in ``names`` whose name clashes with a path in a tree.
-
-    The bridge derives a secret name from each path of a tree, and that name may already be taken.
-    The result is keyed by the secret's name.
-    """
-    secrets = set(names)
-    return {
-        hold.secret: hold for hold in context.unmet if hold.secret in secrets and not hold.service
-    }
+    # The name that a tree derives from one of its paths may be that of another secret.
+    names = {target.secret.name for target in targets}
+    for hold in reversed(context.unmet):
+        if hold.secret in names and not hold.service:
+            yield Rank.NAME_CLASH, hold

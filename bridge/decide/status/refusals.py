@@ -74,8 +74,10 @@ def refused_writes_to_store(
 def _refusals_being_retried(
     stored: Mapping[str, RefusedWrite], chains: Sequence[Chain]
 ) -> dict[str, RefusedWrite]:
-    names, steps = _secret_names_affected_by_actions(chains), _keys_of_due_lease_steps(chains)
-    issuing = {a.secret for chain in chains for a in chain if isinstance(a, MintGeneration)}
+    actions = [action for chain in chains for action in chain]
+    names = {name for action in actions for name in affected_names(action)[0]}
+    issuing = {action.secret for action in actions if isinstance(action, MintGeneration)}
+    steps = _keys_of_due_lease_steps(chains)
     retried = {}
     for name, refusal in stored.items():
         if name not in names or refusal.reason == Reason.REVOCATION_FAILED:
@@ -95,15 +97,6 @@ def _keys_of_due_lease_steps(chains: Iterable[Chain]) -> set[str]:
     """
     actions = (action for chain in chains for action in chain)
     return {backoff_key_of(action) for action in actions if isinstance(action, TendGeneration)}
-
-
-def _secret_names_affected_by_actions(chains: Iterable[Chain]) -> set[str]:
-    names: set[str] = set()
-    for chain in chains:
-        for action in chain:
-            secrets, _service = affected_names(action)
-            names.update(secrets)
-    return names
 
 
 def _backoffs_not_reported_by_holds(

@@ -61,12 +61,13 @@ def _shown_task_counts(
     versions: Sequence[SecretVersion],
     swarm: SwarmView,
 ) -> tuple[int, int]:
-    if shown.reason != Reason.HAND_MADE_IN_USE or service_row.version is not None:
-        return task_counts(service, versions, swarm)
-    # The service has no version to count, and 0/2 would read as an outage.
-    tasks = swarm.tasks_by_service.get(service.id, ())
-    running = sum(task.running and not task.lost for task in tasks)
-    return _cached_task_count_pair(running, service.desired_tasks)
+    """Return how many tasks run with the version in a service's spec, and how many should."""
+    version_ids = service.secret_ids.intersection(version.id for version in versions)
+    # A service on a hand-made secret has no version to count, and 0/2 would read as an outage.
+    is_on_hand_made = shown.reason == Reason.HAND_MADE_IN_USE and service_row.version is None
+    tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids or is_on_hand_made else ()
+    ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
+    return _cached_task_count_pair(ready, service.desired_tasks)
 
 
 def _name_of_version_in_spec(
@@ -93,16 +94,6 @@ def _failure_not_shown_in_status(
         if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
             return ServiceFailure(finding.reason, finding.message)
     return None
-
-
-def task_counts(
-    service: Service, versions: Iterable[SecretVersion], swarm: SwarmView
-) -> tuple[int, int]:
-    """Return how many tasks run with the version in a service's spec, and how many should."""
-    version_ids = service.secret_ids.intersection(version.id for version in versions)
-    tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids else ()
-    ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
-    return _cached_task_count_pair(ready, service.desired_tasks)
 
 
 @lru_cache(maxsize=1024)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from bridge.decide.context import STATE_LOST_MESSAGE, Context, backoffs_of
+from bridge.decide.context import Context, backoffs_of
 from bridge.decide.credentials.deadlines import CredentialDeadline
 from bridge.decide.credentials.expiry import (
     services_at_risk_in_vault_outage,
@@ -16,7 +16,7 @@ from bridge.decide.credentials.stage import GenerationStage
 from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.status.conditions import build_condition
-from bridge.decide.status.findings import SecretFindings, findings_of
+from bridge.decide.status.findings import SecretFindings, findings_of, holds_on_all_secrets
 from bridge.decide.status.other_findings import non_rollout_findings
 from bridge.decide.status.refusals import (
     holds_for_stored_revocation_failures,
@@ -96,7 +96,7 @@ def assemble_plan(
         holds += further
         complete = replace(row, holds=(*row.holds, *further)) if further else row
         conditions.append(build_condition(complete, findings, services.rollouts, context))
-    holds += _holds_on_all_secrets(context)
+    holds += holds_on_all_secrets(context).values()
 
     names = frozenset(secret.name for secret in context.desired.secrets)
     moving = services.moving or _is_work_in_progress(wanted, conditions, context)
@@ -201,19 +201,6 @@ def _holds_for_pause_and_refused_write(row: StatusRow, findings: SecretFindings)
                 yield Hold(secret=row.name, reason=finding.reason, message=finding.message)
 
 
-def _holds_on_all_secrets(context: Context) -> Iterator[Hold]:
-    """Yield the holds that apply to every secret.
-
-    There is such a hold if the state config is gone. There is another if evidence for auditors
-    cannot be written, and that holds up changes.
-    """
-    if context.is_state_config_lost:
-        yield Hold(secret="", reason=Reason.STATE_LOST, message=STATE_LOST_MESSAGE)
-    audit = context.swarm.audit
-    if audit and audit.holds:
-        yield Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble)
-
-
 def _is_notice_only_for_status(notice: Hold, context: Context) -> bool:
     """Return whether a notice should appear in the status, but not in plans or notifications.
 
@@ -249,15 +236,13 @@ def _generation_ids_not_known_to_work(generations: Generations) -> frozenset[str
 def _secrets_to_read_again(
     targets: Iterable[SecretTarget], deadlines: Iterable[CredentialDeadline]
 ) -> frozenset[str]:
-    names = {target.secret.name for target in targets if _needs_second_vault_read(target)}
-    names.update(d.secret for d in deadlines if d.generation.stage == GenerationStage.DOUBTFUL)
+    """Return the names of the secrets for which Vault must confirm its answer."""
+    names = {d.secret for d in deadlines if d.generation.stage == GenerationStage.DOUBTFUL}
+    for target in targets:
+        holds = (target.hold, *target.unproven.values())
+        if any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds):
+            names.add(target.secret.name)
     return frozenset(names)
-
-
-def _needs_second_vault_read(target: SecretTarget) -> bool:
-    """Return whether Vault must be read again to confirm its answer about a secret."""
-    holds = (target.hold, *target.unproven.values())
-    return any(hold and hold.reason == Reason.LOOKING_AGAIN for hold in holds)
 
 
 def _is_work_in_progress(
@@ -274,8 +259,8 @@ def _max_age_deadlines(
     targets: Iterable[SecretTarget], context: Context
 ) -> dict[str, MaxAgeDeadline]:
     """Return the ``max_age`` deadline of each secret that has one, by secret name."""
-    ages = (
-        (target.secret.name, max_age_deadline_of(target, context.world, context.now))
+    return {
+        target.secret.name: age
         for target in targets
-    )
-    return {name: age for name, age in ages if age}
+        if (age := max_age_deadline_of(target, context.world, context.now))
+    }

@@ -53,19 +53,13 @@ def task_has_finished(tasks: Iterable[Mapping[str, Any]], container: str) -> boo
     exit, but never show one that did not happen. ``rejected`` and ``orphaned`` do not count,
     because managers also set them without hearing from the node.
     """
-    return bool(container) and any(_has_finished_in_container(task, container) for task in tasks)
-
-
-def _has_finished_in_container(task: Mapping[str, Any], container: str) -> bool:
-    """Return whether a task ran in the container and has finished; False if it is malformed."""
-    try:
-        status = task["Status"]
-        return (
-            status["ContainerStatus"]["ContainerID"] == container
-            and status["State"] in _FINISHED_STATES
-        )
-    except (KeyError, TypeError):
-        return False
+    for task in tasks:
+        with suppress(KeyError, TypeError):  # a malformed task shows nothing
+            status = task["Status"]
+            is_own = container and status["ContainerStatus"]["ContainerID"] == container
+            if is_own and status["State"] in _FINISHED_STATES:
+                return True
+    return False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

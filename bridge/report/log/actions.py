@@ -22,7 +22,6 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.secret_version import SecretVersion, by_order
-from bridge.model.swarm.spec import Swap
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
@@ -84,15 +83,12 @@ class ActionLog:
                     message = f"Vault is asked to revoke its lease: {action.why}"
                     log.info(Event.RETIRING, message=message)
                     continue
-                self._log_confirmed_revocation(action, log)
+                # A retired lease's custody token is released only once the lease is revoked.
+                version = self._view.version_by_id.get(action.secret_id) if self._view else None
+                is_retired = version and version.leased and version.leased.retiring
+                if is_retired and action.step == CredentialStep.RELEASE:
+                    log.info(Event.LEASE_REVOKED, message="Vault no longer has its lease")
             self._log_outcome(outcome, log)
-
-    def _log_confirmed_revocation(self, action: TendGeneration, log: Log) -> None:
-        """Log that a retired lease is revoked; its custody token is released only after that."""
-        version = self._view.version_by_id.get(action.secret_id) if self._view else None
-        is_retired = bool(version and version.leased and version.leased.retiring)
-        if is_retired and action.step == CredentialStep.RELEASE:
-            log.info(Event.LEASE_REVOKED, message="Vault no longer has its lease")
 
     @staticmethod
     def _log_outcome(outcome: Outcome, log: Log) -> None:
@@ -247,28 +243,19 @@ def _subjects_of_service_update(
     service = action.service_name
     if not action.swaps:
         return (ActionSubject(service=service),)  # it only sets a job's count
-    is_rollback = action.reason == Reason.GOING_BACK
-    return tuple(
-        _subject_of_secret_swap(swap, service, versions, is_rollback=is_rollback)
-        for swap in action.swaps
-    )
-
-
-def _subject_of_secret_swap(
-    swap: Swap, service: str, versions: Mapping[str, SecretVersion], *, is_rollback: bool
-) -> ActionSubject:
-    target = versions.get(swap.to_id)
-    former = max(
-        (version for secret_id in swap.replaces if (version := versions.get(secret_id))),
-        key=by_order,
-        default=None,
-    )
-    rotated = former if is_rollback and former else target
-    return ActionSubject(
-        secret=swap.secret,
-        service=service,
-        version=target.identity.version if target else None,
-        former=former.identity.version if former else None,
-        rotation=rotated.rotation if rotated else "",
-        docker_secret=swap.to_name,
-    )
+    subjects = []
+    for swap in action.swaps:
+        target = versions.get(swap.to_id)
+        former = max(filter(None, map(versions.get, swap.replaces)), key=by_order, default=None)
+        rotated = former if former and action.reason == Reason.GOING_BACK else target
+        subjects.append(
+            ActionSubject(
+                secret=swap.secret,
+                service=service,
+                version=target.identity.version if target else None,
+                former=former.identity.version if former else None,
+                rotation=rotated.rotation if rotated else "",
+                docker_secret=swap.to_name,
+            )
+        )
+    return tuple(subjects)

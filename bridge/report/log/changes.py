@@ -5,7 +5,7 @@ A change of many secrets at once, as when Vault becomes unavailable, is one line
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import groupby
 from typing import TypeVar
 
@@ -75,8 +75,7 @@ class StateLog:
         self._forget_removed_secrets(plan.conditions)
         self._log_warnings(plan.notices)
         new = [hold for key, hold in holds.items() if key not in self._held]
-        for group in _grouped_by_key(new, lambda hold: str(hold.reason)):
-            self._log_holds(group)
+        self._log_holds_and_warnings(new, {})
         refused = {(name, str(refusal.reason)) for name, refusal in plan.refusals.items()}
         # A refused request that is being retried keeps its hold until the retry has a result.
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
@@ -113,24 +112,21 @@ class StateLog:
             (n.secret, n.service, str(n.reason)): n for n in notices if n.reason in _WARNINGS
         }
         new = [notice for key, notice in warnings.items() if key not in self._warned]
-        for group in _grouped_by_key(new, lambda notice: str(notice.reason)):
-            event, reason = _WARNINGS[group[0].reason], str(group[0].reason)
+        self._log_holds_and_warnings(new, _WARNINGS)
+        self._warned = set(warnings)
+
+    def _log_holds_and_warnings(
+        self, holds: Iterable[Hold], events: Mapping[Reason, Event]
+    ) -> None:
+        """Log each with the event for its reason, which is ``HELD`` by default."""
+        for group in _grouped_by_key(holds, lambda hold: str(hold.reason)):
+            event, reason = events.get(group[0].reason, Event.HELD), str(group[0].reason)
             if _is_logged_as_one_summary(reason, len(group)):
                 self._log.warning(event, reason=reason, count=len(group), message=group[0].message)
                 continue
-            for notice in group:
-                fields = self._fields(notice.secret, notice.service)
-                self._log.warning(event, message=notice.message, reason=reason, **fields)
-        self._warned = set(warnings)
-
-    def _log_holds(self, holds: list[Hold]) -> None:
-        first, reason = holds[0], str(holds[0].reason)
-        if _is_logged_as_one_summary(reason, len(holds)):
-            self._log.warning(Event.HELD, reason=reason, count=len(holds), message=first.message)
-            return
-        for hold in holds:
-            fields = self._fields(hold.secret, hold.service)
-            self._log.warning(Event.HELD, reason=reason, message=hold.message, **fields)
+            for hold in group:
+                fields = self._fields(hold.secret, hold.service)
+                self._log.warning(event, reason=reason, message=hold.message, **fields)
 
     def _log_states(
         self, conditions: Iterable[Condition], holds: Collection[tuple[str, str]]
@@ -139,7 +135,11 @@ class StateLog:
         for condition in conditions:
             if self._logged.get(condition.name) is condition:
                 continue  # the cycle has reused the condition, so nothing has changed
-            if condition.state == State.HELD and _has_hold_with_same_reason(condition, holds):
+            has_hold = (condition.name, condition.reason) in holds or (
+                "",
+                condition.reason,
+            ) in holds
+            if condition.state == State.HELD and has_hold:
                 continue  # keep the logged state: the hold and its lifting get their own lines
             self._logged[condition.name] = condition
             rolling = condition.state == State.ROLLING
@@ -161,11 +161,6 @@ class StateLog:
 def _is_logged_as_one_summary(reason: str, count: int) -> bool:
     """Return whether ``count`` events with one reason are logged as a single summary line."""
     return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
-
-
-def _has_hold_with_same_reason(condition: Condition, holds: Collection[tuple[str, str]]) -> bool:
-    reason = str(condition.reason)
-    return (condition.name, reason) in holds or ("", reason) in holds
 
 
 def _grouped_by_key(items: Iterable[_T], key: Callable[[_T], str]) -> list[list[_T]]:

@@ -10,6 +10,7 @@ accept.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 from urllib.parse import parse_qs
@@ -22,9 +23,8 @@ from bridge.report.page.summary import (
     banners,
     bridge_status_lines,
     headline,
-    reason_counts,
 )
-from bridge.report.page.view import Attention, PageView, Query, ReasonCount, Row, Section, Severity
+from bridge.report.page.view import Attention, PageView, Query, Row, Section, Severity
 from bridge.report.status.messages import shared_bad_writes
 
 ALL_DETAILS = 40
@@ -47,16 +47,12 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     The secrets in the worst state come first. Secrets with the same status icon keep the
     configuration's order.
     """
-    report = bridge_state.seen
+    plan = bridge_state.seen.plan if bridge_state.seen else None
     context = RowContext.of(bridge_state)
-    conditions = (
-        {c.name: c for c in report.plan.conditions} if context and report and report.plan else {}
-    )
-    rows = rows_of(conditions.values(), context) if context else []
-    # A banner shows a write that affects several secrets, so their rows need not repeat it.
+    conditions = {c.name: c for c in plan.conditions} if context and plan else {}
     writes = shared_bad_writes(conditions.values())[:_MAX_BANNERS_FOR_WRITES]
     in_banner = {secret.name for secrets in writes for secret in secrets}
-    rows = [replace(row, quiet=True) if row.name in in_banner else row for row in rows]
+    rows = rows_of(conditions.values(), context, in_banner) if context else []
     rows.sort(key=lambda row: row.symbol.rank)
     shown = [
         row for row in rows_matching_search(rows, query) if query.standing in (None, row.standing)
@@ -90,14 +86,13 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
 def _section(standing: Attention, rows: Iterable[Row], shown: Iterable[Row]) -> Section:
     section_rows = tuple(row for row in shown if row.standing == standing)
     shows_causes = standing != Attention.CURRENT and len(section_rows) >= _MIN_ROWS_FOR_CAUSES
+    reasons = Counter(row.reason for row in section_rows)
     return Section(
         standing=standing,
         title=_TITLES[standing],
         count=sum(row.standing == standing for row in rows),
         rows=section_rows,
-        causes=tuple(ReasonCount(*pair) for pair in reason_counts(section_rows).items())
-        if shows_causes
-        else (),
+        causes=dict(reasons.most_common()) if shows_causes else {},
     )
 
 

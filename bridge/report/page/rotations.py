@@ -16,7 +16,7 @@ from bridge.model.text.times import parse_seconds, parse_seconds_or_none
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.overlap import LiveVersions, overlaps
-from bridge.model.versions.source import Identity, Source
+from bridge.model.versions.source import Source
 from bridge.model.versions.version_name import short_name
 from bridge.report.page.times import ago, two_unit_duration
 from bridge.report.page.view import (
@@ -46,9 +46,7 @@ def rotations_of(
     steps = _versions_in_use_over_time(versions[: MAX_ROTATIONS_SHOWN + 1][::-1], in_use)
     overlap = {window.rotation: TimeSpan(window.begin, window.end) for window in overlaps(steps)}
     return tuple(
-        _rotation_from_version(
-            version, overlap.get(version.id), _writer_name(version.identity, paths)
-        )
+        _rotation_of(version, overlap.get(version.id), paths.get(version.identity.source))
         for version in versions[:MAX_ROTATIONS_SHOWN]
     )
 
@@ -75,15 +73,17 @@ def _versions_in_use_over_time(
         yield LiveVersions(at, live, versions[max(live, default=0)].id, starts.get(at))
 
 
-def _rotation_from_version(
-    version: SecretVersion, overlap: TimeSpan | None, writer: str
-) -> Rotation:
-    history = VersionHistory(version)
+def _rotation_of(version: SecretVersion, overlap: TimeSpan | None, document: object) -> Rotation:
+    history, identity = VersionHistory(version), version.identity
+    in_vault = document.versions.get(identity.version) if isinstance(document, KvDocument) else None
+    writer = ""
+    if in_vault and in_vault.created == identity.created:  # else Vault has reused the number
+        writer = writer_of(dict(in_vault.created_by))
     return Rotation(
-        version=version.identity.version,
+        version=identity.version,
         id=version.rotation,
         by=writer,
-        created=parse_seconds(version.identity.created, version.created),
+        created=parse_seconds(identity.created, version.created),
         mirrored=version.created,
         begun=history.started_at,
         good=parse_seconds_or_none(version.confirmed),
@@ -95,17 +95,6 @@ def _rotation_from_version(
         name=version.name,
         adopted=bool(version.adopted),
     )
-
-
-def _writer_name(identity: Identity, paths: Mapping[Source, object]) -> str:
-    """Return who wrote a KV version; empty if unknown."""
-    document = paths.get(identity.source)
-    kv_version = (
-        document.versions.get(identity.version) if isinstance(document, KvDocument) else None
-    )
-    if kv_version is None or kv_version.created != identity.created:
-        return ""
-    return writer_of(dict(kv_version.created_by))
 
 
 WIDTH = 460.0

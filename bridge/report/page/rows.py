@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from urllib.parse import quote
 
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.conditions import Condition, LeaseCondition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
 from bridge.model.reporting.vitals import vault_problem_message
@@ -73,22 +73,28 @@ class RowContext:
         return self.world.swarm.versions_of(self.desired.instance, name)
 
 
-def rows_of(conditions: Iterable[Condition], context: RowContext) -> list[Row]:
+def rows_of(
+    conditions: Iterable[Condition], context: RowContext, in_banner: Container[str]
+) -> list[Row]:
     """Return the status page's rows: one for each secret, and one for each tree with a problem.
 
     A tree gets no row if its problem is that Vault is unavailable, since a banner says that.
+
+    Args:
+        in_banner: The secrets whose row has no message, because a banner shows their bad write.
     """
     trees = {tree.name for tree in context.desired.trees}
     return [
-        row_of(condition, context)
+        row_of(condition, context, is_quiet=condition.name in in_banner)
         for condition in conditions
         if not (condition.name in trees and _is_shown_in_banner(condition, context))
     ]
 
 
-def row_of(condition: Condition, scene: RowContext) -> Row:
+def row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row:
     """Return the row of one secret, without its details."""
-    standing = _page_section_of(condition, scene)
+    standing = _page_section_of(condition, context)
+    newest = condition.version_names[-1:]
     return Row(
         name=condition.name,
         title=condition.shown_name,
@@ -97,24 +103,19 @@ def row_of(condition: Condition, scene: RowContext) -> Row:
         standing=standing,
         reason=condition.reason,
         message=condition.message,
-        is_current=_all_services_have_current_version(condition, scene),
+        is_current=_all_services_have_current_version(condition, context),
         vault_version=condition.vault_version,
         running_version=condition.running_version,
         created=condition.created,
         overdue=condition.overdue,
-        lease=_lease_lifetime_bar(condition, scene),
-        quiet=standing == Attention.CURRENT or _is_shown_in_banner(condition, scene),
-        moved=_rollout_progress(condition, scene) if condition.state == State.ROLLING else None,
+        lease=_lease_lifetime_bar(condition, context),
+        quiet=is_quiet or standing == Attention.CURRENT or _is_shown_in_banner(condition, context),
+        moved=_rollout_progress(condition, context) if condition.state == State.ROLLING else None,
         services=_services_sorted_worst_first(condition.services),
-        setback=_quarantine_note(condition, scene),
+        setback=_quarantine_note(condition, context),
         running_name=condition.running_name,
-        vault_name=_name_of_vault_version(condition),
+        vault_name=next((name for name in newest if name.number == condition.vault_version), None),
     )
-
-
-def _name_of_vault_version(condition: Condition) -> VersionName | None:
-    newest = condition.version_names[-1:]
-    return next((name for name in newest if name.number == condition.vault_version), None)
 
 
 def _quarantine_note(condition: Condition, context: RowContext) -> str:
@@ -141,25 +142,25 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     return f"{text}, rolled back" if history.reached_a_service else text
 
 
-def details_of(condition: Condition, scene: RowContext) -> SecretDetails:
+def details_of(condition: Condition, context: RowContext) -> SecretDetails:
     """Return the details of one secret, which are shown when its row is opened."""
-    name, versions = condition.name, scene.versions_of(condition.name)
+    name, versions = condition.name, context.versions_of(condition.name)
     rotations = rotations_of(
-        versions, scene.world.vault.paths, scene.world.swarm.secret_ids_of_live_tasks
+        versions, context.world.vault.paths, context.world.swarm.secret_ids_of_live_tasks
     )
     return SecretDetails(
         remedy="" if condition.state == State.ROLLING else next_step(condition),
         services=tuple(
-            _service_details(condition, service, scene)
+            _service_details(condition, service, context)
             for service in _services_sorted_worst_first(condition.services)
         ),
         rotations=rotations,
-        timeline=timeline_of(rotations, scene.now),
+        timeline=timeline_of(rotations, context.now),
         leased=any(version.leased for version in versions),
         leases=condition.leases,
-        marks=stored_notes_of(name, versions, scene.world.swarm),
-        link=vault_ui_url(scene.ui_address, condition.source) if condition.source else "",
-        aliases=alias_summaries(name, scene.world.swarm, scene.desired.instance),
+        marks=stored_notes_of(name, versions, context.world.swarm),
+        link=vault_ui_url(context.ui_address, condition.source) if condition.source else "",
+        aliases=alias_summaries(name, context.world.swarm, context.desired.instance),
         still_needed=next(do_not_revoke_warnings([condition]), None),
     )
 
@@ -277,27 +278,18 @@ def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBa
         return None
     versions = context.versions_of(condition.name)
     version = next((v for v in versions if v.identity.version == lease.version), None)
-    duration = _full_lifetime_bar_seconds(lease, version, context) if version else 0.0
+    view = context.world.vault.generations.get(version.id) if version else None
+    duration = 0.0
+    if lease.static and version:
+        duration = lease.lease_ends - parse_seconds(version.identity.created, lease.lease_ends)
+    elif view and isinstance(view.lease, Life):
+        duration = view.lease.granted
     left = max(0.0, min(1.0, (lease.lease_ends - context.now) / duration)) if duration > 0 else None
     # Only leases are renewed; other credentials run down by design.
     low = (
         lease.invalidated_by == InvalidatedBy.LEASE and left is not None and left < _LOW_LEASE_SHARE
     )
     return LifetimeBar(lease.lease_ends, left, low, static=lease.static, noun=lease.invalidated_by)
-
-
-def _full_lifetime_bar_seconds(
-    lease: LeaseCondition, version: SecretVersion, context: RowContext
-) -> float:
-    """Return the seconds that a credential's full lifetime bar stands for; 0 if unknown.
-
-    For a lease, that is the duration that the last renewal granted, not its whole lifetime.
-    """
-    if lease.static:
-        created = parse_seconds(version.identity.created)
-        return (lease.lease_ends or 0.0) - created if created else 0.0
-    view = context.world.vault.generations.get(version.id)
-    return view.lease.granted if view and isinstance(view.lease, Life) else 0.0
 
 
 def vault_ui_url(address: str, source: Source) -> str:

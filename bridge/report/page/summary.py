@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.model.cycle.conditions import Condition
@@ -23,7 +23,6 @@ from bridge.report.next_step import next_step
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
     ago,
-    count_with_noun,
     exact_time,
     relative_time,
     two_unit_duration,
@@ -93,7 +92,7 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     if len(rows) == 1:
         singular, _ = _VERBS[rows[0].standing]
         return Headline(tone, f"The secret {singular}.", _ALL_WELL if current else "")
-    total = count_with_noun(len(rows), "secret")
+    total = f"{len(rows):,} secrets"
     if current == len(rows):
         return Headline(tone, f"All {total} are current.", _ALL_WELL)
     verb = "is" if current == 1 else "are"
@@ -149,17 +148,18 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     if bridge_state.refused:
         text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
         yield Banner(Severity.BAD, "The new configuration is invalid", text)
-    if (
-        leader_report is not None
-        and leader_report.world is not None
-        and leader_report.plan is not None
-    ):
-        yield from _outage_and_hold_banners(
-            leader_report.world,
-            leader_report.plan,
-            first_expiry_sentence(leader_report.plan.conditions, bridge_state.now),
-        )
-        yield from _own_credential_expiry_banners(leader_report.credential_ends, bridge_state.now)
+    if leader_report is None or leader_report.world is None or leader_report.plan is None:
+        return
+    now = bridge_state.now
+    first_expiry = first_expiry_sentence(leader_report.plan.conditions, now)
+    yield from _outage_and_hold_banners(leader_report.world, leader_report.plan, first_expiry)
+
+    # Nothing renews the bridge's own credential for Vault.
+    expires = leader_report.credential_ends
+    if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
+        title = f"The bridge's own credential expires {relative_time(expires - now)}"
+        text = f"Its login for Vault expires at {exact_time(expires)}."
+        yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 
 _MOST_DEADLINES = 10
@@ -202,14 +202,6 @@ def _outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Ite
 _HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 
-def _own_credential_expiry_banners(expires: float | None, now: float) -> Iterator[Banner]:
-    """Yield a warning if the bridge's own Vault credential, which nothing renews, expires soon."""
-    if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
-        title = f"The bridge's own credential expires {relative_time(expires - now)}"
-        text = f"Its login for Vault expires at {exact_time(expires)}."
-        yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
-
-
 def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
     vitals, leader_report = bridge_state.vitals, bridge_state.seen
@@ -230,8 +222,3 @@ def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
         vault = "cannot be used, asked" if vault_problem_message(view) else "answers"
         yield StatusLine("Vault", vault, view.as_of)
     yield StatusLine("Swarm", "seen", leader_report.world.swarm.as_of)
-
-
-def reason_counts(rows: Iterable[Row]) -> dict[str, int]:
-    """Return how many rows have each reason, the most frequent first."""
-    return dict(Counter(row.reason for row in rows).most_common())

@@ -40,8 +40,3 @@ def relative_time(seconds: float) -> str:
 def exact_time(at: float) -> str:
     """Return a time for people, in UTC."""
     return datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-
-
-def count_with_noun(number: int, noun: str) -> str:
-    """Return a number with its noun: ``1 task``, ``1,000 secrets``."""
-    return f"{number:,} {noun}" + ("" if number == 1 else "s")

@@ -5,6 +5,7 @@ Times are seconds since the epoch, or None if not known. Texts are plain; the te
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -292,27 +293,20 @@ class Row:
         return " ".join(names).lower()
 
 
-@dataclass(frozen=True, slots=True)
-class ReasonCount:
-    """A reason, and how many secrets in a section of the page have that reason."""
-
-    reason: str
-    count: int
-
-
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Section:
     """One section of the page, such as "Needs attention", with the rows of its secrets.
 
     Attributes:
         count: Number of secrets in this section, including those that the query hides.
+        causes: The number of rows with each reason, the most frequent first.
     """
 
     standing: Attention
     title: str
     count: int
     rows: tuple[Row, ...]
-    causes: tuple[ReasonCount, ...]
+    causes: Mapping[str, int]
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,6 @@ class AliasSummary:
         services: Names of the services whose spec names it, sorted.
         restarts: Names of the services that the next deploy restarts, by moving them from a
             versioned Docker secret back to the alias; sorted.
-        warning: A further remark for its line, which only other programs set.
     """
 
     name: str
@@ -30,7 +29,6 @@ class AliasSummary:
     services: tuple[str, ...]
     restarts: tuple[str, ...] = ()
     version_name: VersionName | None = None
-    warning: str | None = None
 
     @property
     def version_text(self) -> str:
@@ -50,8 +48,6 @@ class AliasSummary:
             parts.append(
                 f"the next deploy that names it restarts {services} regardless of `rollout.windows`"
             )
-        if self.warning:
-            parts.append(self.warning)
         return "; ".join(parts)
 
 
@@ -87,15 +83,14 @@ def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dic
     """Add each secret's aliases to the output of ``status --json``, under the key ``aliases``."""
     secrets = []
     for secret in status["secrets"]:
-        lines = alias_summaries(secret["name"], swarm, instance)
-        secrets.append(secret | {"aliases": [_alias_json(line) for line in lines]})
+        aliases = [
+            {
+                "name": alias.name,
+                "file": alias.file,
+                "version": alias.version,
+                "services": list(alias.services),
+            }
+            for alias in alias_summaries(secret["name"], swarm, instance)
+        ]
+        secrets.append(secret | {"aliases": aliases})
     return status | {"secrets": secrets}
-
-
-def _alias_json(line: AliasSummary) -> dict[str, Any]:
-    return {
-        "name": line.name,
-        "file": line.file,
-        "version": line.version,
-        "services": list(line.services),
-    }

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from itertools import chain
 
 from bridge import encode
@@ -57,6 +58,10 @@ class _Message:
             return self.secret.state == State.SYNCED and self.reason == self.secret.reason
         return self.text != NOT_QUERIED.message
 
+    def root_cause_first(self) -> tuple[bool, bool]:
+        """Return the sort key that puts the message on the secret's root cause first."""
+        return self.reason != self.secret.root_reason, self.reason != self.secret.reason
+
 
 def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -> Iterator[str]:
     """Yield the secrets' messages, with each secret's "To do" below the message of its cause.
@@ -64,12 +69,12 @@ def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -
     Secrets with the same message, as in an outage, share one line. If a service waits for the same
     reason as its secret, only the secret's message is yielded.
     """
-    return _message_lines(_all_messages(conditions, holds), _steps_in_one_line)
+    return _message_lines(_all_messages(conditions, holds), _StepLayout.ONE_LINE)
 
 
 def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
     """Yield the messages about one secret, with each next step on a line of its own."""
-    return _message_lines(_all_messages([condition], holds), _steps_on_separate_lines)
+    return _message_lines(_all_messages([condition], holds), _StepLayout.SEPARATE_LINES)
 
 
 _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
@@ -94,26 +99,15 @@ def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> It
                 continue
             with_progress.add(message.secret.name)
         messages.append(message)
-    return _message_lines(messages, _only_first_step)
+    return _message_lines(messages, _StepLayout.ONLY_FIRST)
 
 
-_StepLayout = Callable[[list[str], str], list[str]]
-"""Lays out the sentences of a secret's steps as lines, given the secret's name or a placeholder."""
+class _StepLayout(Enum):
+    """How the sentences of a secret's steps become lines."""
 
-
-def _steps_in_one_line(sentences: list[str], _name: str) -> list[str]:
-    return [". ".join(sentences)]
-
-
-def _steps_on_separate_lines(sentences: list[str], _name: str) -> list[str]:
-    return sentences
-
-
-def _only_first_step(sentences: list[str], name: str) -> list[str]:
-    first, *others = sentences
-    if not others or not name:  # there is no `status NAME` for a hold on all secrets
-        return sentences
-    return [f"{first}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
+    ONE_LINE = auto()
+    SEPARATE_LINES = auto()
+    ONLY_FIRST = auto()
 
 
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
@@ -152,9 +146,17 @@ def _hidden_warnings_about_restored_file(condition: Condition) -> Iterator[_Mess
 
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
     by_secret = group_by_key((m.secret.name, m) for m in messages if m.may_have_next_steps)
-    leading = {name: min(own, key=_sort_key_root_cause_first) for name, own in by_secret.items()}
+    leading = {name: min(own, key=_Message.root_cause_first) for name, own in by_secret.items()}
+    for alike in _grouped_by_cause(messages):
+        yield from _lines_of_one_cause(alike)
+        secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
+        # The first step only reads the log. The later ones set the service's `kind`, so show all.
+        needs_all = layout == _StepLayout.ONLY_FIRST and alike[0].reason == Reason.KIND_UNKNOWN
+        yield from _step_lines(secrets, _StepLayout.SEPARATE_LINES if needs_all else layout)
 
-    # One finding is made of the messages on a write that affects several secrets, or of equal ones.
+
+def _grouped_by_cause(messages: Sequence[_Message]) -> Iterable[list[_Message]]:
+    """Group the messages on a write that affects several secrets, and otherwise equal messages."""
     writes = shared_bad_writes({m.secret.name: m.secret for m in messages}.values())
     shared = {secrets[0].bad_write for secrets in writes}
     by_cause: dict[Hashable, list[_Message]] = {}
@@ -163,23 +165,19 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
         if message.reason == message.secret.reason and message.secret.bad_write in shared:
             cause = message.secret.bad_write
         by_cause.setdefault(cause, []).append(message)
+    return by_cause.values()
 
-    for alike in by_cause.values():
-        lines = []
-        for (text, reason), same in group_by_key(((m.text, m.reason), m) for m in alike).items():
-            separator = "; " if any(message.services for message in same) else ", "
-            subjects = abbreviated_list([message.subject_names for message in same], separator)
-            lines.append(f"{subjects}: {text} ({reason})")
-        affected = {message.secret.name: message.secret for message in alike}
-        if len(affected) > 1 and len(lines) > 1:
-            yield f"{bad_write_title(list(affected.values()))}:"
-            lines = [f"  {line}" for line in lines]
-        yield from lines
 
-        secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
-        # The first step only reads the log. The later ones set the service's `kind`, so show all.
-        needs_all = layout is _only_first_step and alike[0].reason == Reason.KIND_UNKNOWN
-        yield from _step_lines(secrets, _steps_on_separate_lines if needs_all else layout)
+def _lines_of_one_cause(messages: Sequence[_Message]) -> list[str]:
+    lines = []
+    for (text, reason), same in group_by_key(((m.text, m.reason), m) for m in messages).items():
+        separator = "; " if any(message.services for message in same) else ", "
+        subjects = abbreviated_list([message.subject_names for message in same], separator)
+        lines.append(f"{subjects}: {text} ({reason})")
+    secrets = list({message.secret.name: message.secret for message in messages}.values())
+    if len(secrets) > 1 and len(lines) > 1:
+        return [f"{bad_write_title(secrets)}:", *(f"  {line}" for line in lines)]
+    return lines
 
 
 def shared_bad_writes(conditions: Iterable[Condition]) -> list[Sequence[Condition]]:
@@ -194,10 +192,6 @@ def bad_write_title(secrets: Sequence[Condition]) -> str:
     return f"One write, {write}, affects {len(secrets)} secrets"
 
 
-def _sort_key_root_cause_first(message: _Message) -> tuple[bool, bool]:
-    return message.reason != message.secret.root_reason, message.reason != message.secret.reason
-
-
 def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
     """Yield the "To do" lines for secrets that have the same message, without repeating advice."""
     name = "NAME" if conditions[1:] else ""
@@ -205,16 +199,28 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
     service = services.pop() if len(services) == 1 else ""
     names_by_lines: dict[tuple[str, ...], list[str]] = {}
     for condition in conditions:
-        if sentences := step_sentences(condition, name=name, service=service):
-            *lines, last = layout(sentences, name or condition.name)
-            lines.append(with_credential_expiry_sentence(last, condition))
-            names_by_lines.setdefault(tuple(lines), []).append(condition.name)
+        if lines := _steps_as_lines(condition, layout, name, service):
+            names_by_lines.setdefault(lines, []).append(condition.name)
     for (first, *others), names in names_by_lines.items():
         yield (
             f"  To do{f' for {abbreviated_list(names)}' if len(names) < len(conditions) else ''}: "
             f"{first}"
         )
         yield from (f"    {line}" for line in others)
+
+
+def _steps_as_lines(
+    condition: Condition, layout: _StepLayout, name: str, service: str
+) -> tuple[str, ...]:
+    lines = step_sentences(condition, name=name, service=service)
+    if not lines:
+        return ()
+    name = name or condition.name  # a hold on all secrets has none, and so no `status NAME`
+    if layout == _StepLayout.ONE_LINE:
+        lines = [". ".join(lines)]
+    elif layout == _StepLayout.ONLY_FIRST and len(lines) > 1 and name:
+        lines = [f"{lines[0]}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
+    return *lines[:-1], with_credential_expiry_sentence(lines[-1], condition)
 
 
 def _messages_for_unmentioned_holds(

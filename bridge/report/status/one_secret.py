@@ -55,18 +55,6 @@ _PLAIN_VERSION_STATES = {
 """Plainer words that the table shows for some values of the JSON key ``standing``."""
 
 
-def _heading(condition: Condition, source: str) -> Text:
-    vault = condition.vault_version
-    in_vault = "" if vault is None else f", version {vault} in Vault"
-    return Text.assemble(
-        (condition.shown_name, "bold"),
-        "  ",
-        (condition.state, STYLE_BY_STATE[condition.state]),
-        f": {reason_text(condition)}",
-        f"  from {source}{in_vault}" if source else "",
-    )
-
-
 def print_secret_details(
     condition: Condition,
     swarm: SwarmView,
@@ -84,7 +72,16 @@ def print_secret_details(
         source: Its path or role in Vault; empty if it is not in the configuration.
     """
     versions = swarm.versions_of(instance, condition.name)
-    console.print(_heading(condition, source), soft_wrap=not console.is_terminal)
+    heading = Text.assemble(
+        (condition.shown_name, "bold"),
+        "  ",
+        (condition.state, STYLE_BY_STATE[condition.state]),
+        f": {reason_text(condition)}",
+        f"  from {source}" if source else "",
+    )
+    if source and condition.vault_version is not None:
+        heading.append(f", version {condition.vault_version} in Vault")
+    console.print(heading, soft_wrap=not console.is_terminal)
     details = list(detail_lines(condition, holds))
     for line in (
         *details,
@@ -154,15 +151,6 @@ def _empty_table(*titles: str) -> Table:
     return table
 
 
-def _unchanged_content_suffix(version: SecretVersion) -> str:
-    dates = version.content_dates
-    if not dates.unchanged:
-        return ""
-    if dates.oldest:
-        return f", file {dates.oldest} unchanged"  # its other files may be new
-    return ", unchanged"
-
-
 def _version_table(
     versions: Sequence[SecretVersion], condition: Condition, swarm: SwarmView, now: float
 ) -> Table:
@@ -179,7 +167,7 @@ def _version_table(
             if identity.is_hand_made
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
-            _version_state_in_plain_words(version, condition) + _unchanged_content_suffix(version),
+            _standing_in_plain_words(version, condition),
             ", ".join(_services_using_version(version, swarm)) or "-",
         )
     return table
@@ -208,15 +196,17 @@ def _standing(version: SecretVersion, condition: Condition) -> str:
     return "replaced" if version.counts_as_working_anywhere else "never confirmed"
 
 
-def _version_state_in_plain_words(version: SecretVersion, condition: Condition) -> str:
+def _standing_in_plain_words(version: SecretVersion, condition: Condition) -> str:
     word = _standing(version, condition)
+    text = _PLAIN_VERSION_STATES.get(word, word)
     if word == _PARTLY_QUARANTINED:
-        return (
-            "failed on a service"
-            if version.quarantines(*FAILURE_CAUSES)
-            else "set aside by an operator"
-        )
-    return _PLAIN_VERSION_STATES.get(word, word)
+        has_failed = version.quarantines(*FAILURE_CAUSES)
+        text = "failed on a service" if has_failed else "set aside by an operator"
+    dates = version.content_dates
+    if dates.unchanged:
+        # With `files`, the others may be new.
+        text += f", file {dates.oldest} unchanged" if dates.oldest else ", unchanged"
+    return text
 
 
 def version_state(version: SecretVersion) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from math import ceil
 from typing import Any
 
@@ -12,7 +13,6 @@ from rich.console import Console
 from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.encode import markdown, markdown_code
 from bridge.model.configuration.desired import AskedBy
-from bridge.model.cycle.actions import Action
 from bridge.model.cycle.changes import Change, ChangeKind, Forecast, PlannedMove
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
@@ -65,57 +65,6 @@ def plan_summary(forecast: Forecast) -> str:
     return ", ".join(f"{counts[key]} {label}" for key, label in labels.items() if counts[key])
 
 
-def unchecked_values_sentence(forecast: Forecast) -> str:
-    """Return a sentence that counts the values whose fields and formats were not checked.
-
-    ``plan`` reads no values from Vault, so it cannot check them. The result is empty if there are
-    no such values.
-    """
-    count = forecast.counts["unverified"]
-    if not count:
-        return ""
-    subject = "One value was" if count == 1 else f"{count} values were"
-    return (
-        f"{subject} not checked, since a plan reads no values. To check fields and formats, run"
-        " `vault-bridge check --values`."
-    )
-
-
-def concurrency_sentence(forecast: Forecast, max_in_flight: int) -> str:
-    """Return a sentence that says how many services are rolled at the same time.
-
-    The result is empty if the plan rolls no more than ``max_in_flight`` services.
-    """
-    if forecast.counts["roll"] <= max_in_flight:
-        return ""
-    at_once = counted(max_in_flight, "service")
-    return f"At most {at_once} at a time: the next one starts when all tasks of one are replaced."
-
-
-def _first_service_sentence(forecast: Forecast) -> str:
-    if not forecast.starts_with_one:
-        return ""
-    return "A new version goes to one service first, and to the others once that update is done."
-
-
-def waves_sentence(forecast: Forecast) -> str:
-    """Return a sentence on how waves follow one another; empty if there are none."""
-    if not any(change.wave for change in forecast.changes):
-        return ""
-    return "Each wave begins when the version is good for the one before."
-
-
-def _duration_estimate_sentence(forecast: Forecast, max_in_flight: int) -> str:
-    """Return a sentence on how long the rollouts take; empty if there are none."""
-    if not forecast.duration:
-        return ""
-    sentence = f"That takes about {_rounded_duration(forecast.duration)}, including the bake"
-    is_queued = forecast.counts["roll"] > max_in_flight
-    if is_queued and forecast.duration >= _LONG_ROLLOUT_SECONDS:
-        sentence += "; a higher `rollout.max_in_flight` shortens it"
-    return f"{sentence}."
-
-
 def _rounded_duration(seconds: float) -> str:
     if seconds < 2 * _MINUTE:
         return f"{ceil(seconds / 5) * 5} s"
@@ -124,16 +73,28 @@ def _rounded_duration(seconds: float) -> str:
     return f"{seconds / _HOUR:.1f} h"
 
 
-def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> list[str]:
-    """Return the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
-    lines = (
-        waves_sentence(forecast),
-        _first_service_sentence(forecast),
-        concurrency_sentence(forecast, max_in_flight),
-        _duration_estimate_sentence(forecast, max_in_flight),
-        unchecked_values_sentence(forecast),
-    )
-    return [line for line in lines if line]
+def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> Iterator[str]:
+    """Yield the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
+    if any(change.wave for change in forecast.changes):
+        yield "Each wave begins when the version is good for the one before."
+    if forecast.starts_with_one:
+        yield "A new version goes to one service first, and to the others once that update is done."
+    is_queued = forecast.counts["roll"] > max_in_flight
+    if is_queued:
+        at_once = counted(max_in_flight, "service")
+        yield (
+            f"At most {at_once} at a time: the next one starts when all tasks of one are replaced."
+        )
+    if forecast.duration:
+        is_slow = is_queued and forecast.duration >= _LONG_ROLLOUT_SECONDS
+        hint = "; a higher `rollout.max_in_flight` shortens it" if is_slow else ""
+        yield f"That takes about {_rounded_duration(forecast.duration)}, including the bake{hint}."
+    if count := forecast.counts["unverified"]:
+        subject = "One value was" if count == 1 else f"{count} values were"
+        yield (
+            f"{subject} not checked, since a plan reads no values. To check fields and formats, run"
+            " `vault-bridge check --values`."
+        )
 
 
 def _no_changes_line(forecast: Forecast) -> str:
@@ -173,7 +134,9 @@ def print_plan(
     ]
     print_rows(rows, console)
     if verbose:
-        print_rows(_bookkeeping_rows(plan), console)
+        # No service notices the bridge's internal actions.
+        internal = (a for a in chain(*plan.chains) if not is_shown_as_change(a))
+        print_rows((TerminalRow(".", a.summary, a.reason, "dim") for a in internal), console)
     if not any(forecast.counts.values()):
         if forecast.notices:
             print_wrapped("", console)
@@ -314,17 +277,6 @@ def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> TerminalRow:
     return TerminalRow(mark, hold.secret or "all secrets", text, style)
 
 
-def _bookkeeping_rows(plan: Plan) -> Iterator[TerminalRow]:
-    """Yield a row for each of the bridge's internal actions, which no service notices."""
-    for action in _all_actions_in_plan(plan):
-        if not is_shown_as_change(action):
-            yield TerminalRow(".", action.summary, f"{action.reason}", "dim")
-
-
-def _all_actions_in_plan(plan: Plan) -> Iterator[Action]:
-    return (action for chain in plan.chains for action in chain)
-
-
 # --- in a merge request ---------------------------------------------------------------------------
 
 
@@ -342,19 +294,19 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
         ("Failed", _service_rows(forecast.failed, forecast)),
         ("To know", _notice_rows(forecast)),
     ):
-        items = [_markdown_item(row) for row in rows]
+        # A row without a name is the next step for the row before it.
+        items = [
+            f"- {markdown_code(row.name)}: {markdown(row.words)}"
+            if row.name
+            else f"  - {markdown(row.words)}"
+            for row in rows
+        ]
         if items:
             lines += [f"**{title}**", "", *items, ""]
-    lines += _remarks_below_summary(forecast, max_in_flight) or (
+    lines += list(_remarks_below_summary(forecast, max_in_flight)) or (
         [] if forecast.changes else [_no_changes_line(forecast)]
     )
     return "\n".join(lines).rstrip("\n") + "\n"
-
-
-def _markdown_item(row: TerminalRow) -> str:
-    if not row.name:
-        return f"  - {markdown(row.words)}"  # the next step
-    return f"- {markdown_code(row.name)}: {markdown(row.words)}"
 
 
 def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
@@ -387,7 +339,7 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
                 "message": action.why,
                 "why": action.why,
             }
-            for action in _all_actions_in_plan(plan)
+            for action in chain(*plan.chains)
         ],
         "holds": [_hold_json(hold) for hold in plan.holds],
         "notices": [_hold_json(notice) for notice in plan.notices],

@@ -29,9 +29,8 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
         answer for answer in status.answers if now - parse_seconds(answer.at) < ANSWER_SHOWN_SECONDS
     ]
     if name:
-        recent = [
-            answer for answer in recent if {"", name} & _secret_names_in_request(answer.request)
-        ]
+        # A request is a command, and then the names of its secrets, if it has any.
+        recent = [a for a in recent if {"", name} & set(a.request.partition(" ")[2].split(","))]
     undone = [
         answer for answer in recent[MAX_ANSWERS_SHOWN:] if answer.result != RequestResult.DONE
     ]
@@ -40,7 +39,3 @@ def request_lines(status: RequestsStatus | None, name: str, now: float) -> Itera
             f"In Vault, {rounded_duration_text(now - parse_seconds(answer.at))} ago: "
             f"{answer_line(answer)}"
         )
-
-
-def _secret_names_in_request(request: str) -> set[str]:
-    return set(request.partition(" ")[2].split(","))

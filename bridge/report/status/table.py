@@ -381,7 +381,10 @@ def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> li
     for lease in condition.leases:
         parts = _credential_identifiers(lease)
         if lease.expires is not None and lease.expires > now:
-            parts.append(_expiry_phrase(lease).format(rounded_duration_text(lease.expires - now)))
+            phrase = _EXPIRY_PHRASES[lease.invalidated_by]
+            if lease.retiring and lease.invalidated_by == InvalidatedBy.LEASE:
+                phrase = "retired by the bridge, so its lease ends in {} as planned"
+            parts.append(phrase.format(rounded_duration_text(lease.expires - now)))
         step = f"{', '.join(parts)}. Next, {lease.next}" if parts else lease.next
         if lease.next_at is not None and lease.next_at != lease.expires:
             step += f" in {rounded_duration_text(lease.next_at - now)}"
@@ -395,12 +398,6 @@ def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> li
                 for text, at in max_ttl_and_custody_expiries(lease)
             ]
     return lines
-
-
-def _expiry_phrase(lease: LeaseCondition) -> str:
-    if lease.retiring and lease.invalidated_by == InvalidatedBy.LEASE:
-        return "retired by the bridge, so its lease ends in {} as planned"
-    return _EXPIRY_PHRASES[lease.invalidated_by]
 
 
 def why_next_lease_action_is_due(lease: LeaseCondition) -> str:
