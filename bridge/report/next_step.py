@@ -13,8 +13,8 @@ from bridge.model.advice.sentences import (
     sentences_with_then_or,
     step_sentence_with_command,
 )
-from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import Reason
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.reasons import Reason, ReasonFamily
 from bridge.model.text.times import timestamp
 
 
@@ -34,6 +34,14 @@ def next_step(
     """
     sentences = step_sentences(condition, name=name, service=service, cause=cause)
     return with_credential_expiry_sentence(". ".join(sentences), condition)
+
+
+def next_step_for_service(condition: Condition, service: ServiceCondition) -> str:
+    """Return the "To do" text for one of a secret's services, whose problem may be its own."""
+    cause = condition.cause or service.reason
+    if service.reason.family == ReasonFamily.BLOCKED:
+        cause = service.reason  # its tasks do not start, whatever is wrong with the secret
+    return next_step(condition, service=service.name, cause=cause)
 
 
 def step_sentences(

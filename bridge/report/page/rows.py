@@ -20,7 +20,7 @@ from bridge.model.versions.documents import Life
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
 from bridge.report.http.answers import BridgeState
-from bridge.report.next_step import next_step
+from bridge.report.next_step import next_step, next_step_for_service
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
     Attention,
@@ -228,12 +228,11 @@ def _service_details(
 ) -> ServiceDetails:
     service = context.world.swarm.service_by_name.get(condition.name)
     is_healthy = condition.state in {State.SYNCED, State.ROLLING}
-    advice = next_step(secret, service=condition.name, cause=secret.cause or condition.reason)
     return ServiceDetails(
         condition=condition,
         tasks=_task_counts(secret.name, service, context) if service else (),
         wanted=service.desired_tasks if service else None,
-        remedy="" if is_healthy else advice,
+        remedy="" if is_healthy else next_step_for_service(secret, condition),
     )
 
 

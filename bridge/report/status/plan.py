@@ -18,7 +18,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
-from bridge.report.next_step import next_step
+from bridge.report.next_step import next_step, next_step_for_service
 from bridge.report.remedies import remedy
 from bridge.report.terminal.rows import (
     DONE,
@@ -219,7 +219,7 @@ def _service_rows(
         yield TerminalRow(mark, service.name, text, style)
         if service.state != State.DEGRADED or secret not in conditions:
             continue
-        if to_do := next_step(conditions[secret], service=service.name):
+        if to_do := next_step_for_service(conditions[secret], service):
             yield TerminalRow(" ", "", f"To do: {to_do}")
 
 

@@ -1,5 +1,7 @@
 """A failure is shown for as long as it counts, and no value is called unused meanwhile."""
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.decide.status.advice import advice_steps_for
@@ -9,6 +11,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.report.next_step import next_step_for_service
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -69,6 +72,14 @@ def test_cause_and_advice_come_from_the_failure_and_not_from_a_neighbour(neighbo
     assert db.root_reason == Reason.ROLL_FAILED
     assert "code 3" in db.message
     assert any(isinstance(step.action, Write) for step in advice_steps_for(db))
+
+
+def test_each_failed_service_gets_the_advice_for_its_own_failure():
+    (db,) = plan_of(desired_of("api", "web"), failed_on_web("api")).conditions
+    for secret in (db, replace(db, cause=Reason.FIELD_MISSING)):
+        api, web = (next_step_for_service(secret, service) for service in db.services)
+        assert ("node" in api, "to Vault" in api) == (True, False)
+        assert ("node" in web, "to Vault" in web) == (False, True)
 
 
 def test_the_verdict_on_a_service_is_the_first_failure_of_a_version():
