@@ -87,14 +87,10 @@ def build_condition(
         running_name=_running_version_name(running, versions, context),
         version_names=_version_names(versions),
         unused_names=_unused_version_names(unused, unused_numbers),
-        unused_fields=tuple(
-            (version.name, values.fields)
-            for version, values in freed
-            if values.is_compared and not values.is_whole
-        ),
+        unused_fields=_unused_fields(freed),
         has_files=bool(versions and versions[0].file),
-        hand_made=hand_made_uses(name, source, context) if source and context.hand_made else (),
-        rotation=_name_of_latest_rotation(target, context.instance) if target else "",
+        hand_made=hand_made_uses(name, source, context),
+        rotation=_name_of_latest_rotation(target, context.instance),
         created=oldest_running_content_date(versions, context.world, ageless_files),
         changed=last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
@@ -203,6 +199,16 @@ def _unused_version_numbers(
     return tuple(number for number in numbers if number not in needed)
 
 
+def _unused_fields(
+    freed: Iterable[tuple[SecretVersion, FreedFields]],
+) -> tuple[tuple[VersionName, tuple[str, ...]], ...]:
+    return tuple(
+        (version.name, values.fields)
+        for version, values in freed
+        if values.is_compared and not values.is_whole
+    )
+
+
 def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]:
     if not any(version.name.docker_name for version in versions):
         return ()  # the usual case, in which a tuple for each secret would only cost memory
@@ -225,11 +231,13 @@ def _running_version_name(
     return None
 
 
-def _name_of_latest_rotation(target: SecretTarget, instance: str) -> str:
+def _name_of_latest_rotation(target: SecretTarget | None, instance: str) -> str:
     """Return the name of the rotation to a secret's newest version, such as ``shop_db@7-k3qz``.
 
     Logs and reports identify the rotation by this name. It is empty if there is no version.
     """
+    if target is None:
+        return ""
     name = target.secret.name
     if isinstance(mint := target.create, MintGeneration):
         identity = Identity(mint.source, ROLE_PATH_CREATED, mint.version, ROLE_PATH_CREATED)

@@ -72,8 +72,10 @@ def report_hand_made_secrets_in_use(
     return Decision(holds=tuple(holds), notices=tuple(notices))
 
 
-def hand_made_uses(name: str, source: Source, context: Context) -> tuple[HandMadeUse, ...]:
+def hand_made_uses(name: str, source: Source | None, context: Context) -> tuple[HandMadeUse, ...]:
     """Return each hand-made Docker secret that may hold a secret's value, with its services."""
+    if source is None or not context.hand_made:
+        return ()
     swarm = context.swarm
     uses = []
     for each in context.hand_made_secrets_of(source):
