@@ -29,7 +29,7 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.advice.table import RETRY, USUAL_STEPS
-from bridge.model.cycle.findings import StatusFinding
+from bridge.model.cycle.findings import StatusFinding, failure_of
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
@@ -332,14 +332,14 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     if mark.by == QuarantineCause.OPERATOR:
         _report_quarantine_set_by_operator(rollout, binding, mark, message)
         return
+    has_failed_here = False
     if mark.by in FAILURE_CAUSES:
-        message = _describe_failed_version(rollout, binding, newest, mark.why)
-    has_failed_here = mark.by in FAILURE_CAUSES and service.id in newest.asides
-    has_recovered = has_failed_here and _has_recovered_from_failed_version(rollout, binding, newest)
+        message = _describe_failed_version(rollout, binding, newest)
+        has_failed_here = service.id in newest.quarantines(*FAILURE_CAUSES)
     is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_service_ids
     steps = steps_to_retry_secrets_together(rollout, binding.name)
     if is_undecided:
-        message = f"{message.removesuffix('.')}. {recovery.next_retry_message(rollout, binding)}."
+        message += f" {recovery.next_retry_message(rollout, binding)}."
         steps = recovery.steps_when_both_versions_fail(rollout, newest)
     elif mark.by == QuarantineCause.SERVICE:
         steps = (
@@ -355,7 +355,6 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         reason=Reason.SERVICE_UNHEALTHY if is_undecided else REASON_BY_QUARANTINE_CAUSE[mark.by],
         message=message,
         is_named=has_failed_here,
-        error=mark.why if has_recovered and not is_undecided else "",
         steps=steps,
     )
     rollout.add_finding(finding)
@@ -426,29 +425,19 @@ def _steps_after_rollback_to_unused_version(binding: Binding, former: str) -> St
     return resume, *(step for step in usual if step.action != resume.action)
 
 
-def _has_recovered_from_failed_version(
-    rollout: ServiceRollout, binding: Binding, failed: SecretVersion
-) -> bool:
-    """Return whether a service has left a failed version, and has all its tasks again."""
-    if binding.current in (None, failed) or rollout.status.lacks_tasks:
-        return False
-    return not _has_live_task_on_version(rollout, failed)
-
-
 def _has_live_task_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
     return any(task.live and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
 def _describe_failed_version(
-    rollout: ServiceRollout, binding: Binding, failed: SecretVersion, why: str
+    rollout: ServiceRollout, binding: Binding, failed: SecretVersion
 ) -> str:
     """Return a message with where a version failed, why, and which version the service has now."""
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
-    on_service = f" on {service.name}" if service.id in failed.asides else ""
-    text = f"{failed.name} failed{on_service}: {why}"
-    if not text.endswith("."):
-        text += "."
+    on_service = service.id in failed.quarantines(*FAILURE_CAUSES)
+    failure = failure_of(failed, service.id if on_service else "", rollout.context.swarm)
+    text = f"{failure.sentence()}."
     if current == failed:
         return f"{text} A rollback is due."
     if current is None:
