@@ -46,7 +46,6 @@ def service_condition(
         asked_by=service_row.asked_by,
         phase=status.phase if status else None,
         is_named=shown.is_named,
-        error=shown.error,
         steps=shown.steps,
         outranked=tuple(outranked_findings(service_row.findings, shown)),
         hidden_failure=_failure_not_shown_in_status(service_row, shown, status),

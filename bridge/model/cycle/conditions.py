@@ -85,8 +85,6 @@ class ServiceCondition:
         asked_by: Why the service gets the secret: it is listed, asks by label, or has it already.
         phase: Phase of its rollout, across all its secrets; None if the bridge does not track it.
         is_named: Whether the message names the service already.
-        error: The cause of a failure without the rest of the message, once the service is back on
-            its former version.
         steps: The next steps, where the usual ones for the reason do not fit.
         outranked: The other findings on the service, in the order of ``Rank``.
         hidden_failure: The service's failure, if ``state`` shows an update or a hold instead.
@@ -103,7 +101,6 @@ class ServiceCondition:
     asked_by: AskedBy = AskedBy.FILE
     phase: Phase | None = None
     is_named: bool = False
-    error: str = ""
     steps: Steps = ()
     outranked: tuple[StatusFinding, ...] = ()
     hidden_failure: ServiceFailure | None = None

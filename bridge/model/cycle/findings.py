@@ -76,7 +76,7 @@ class StatusFinding:
     Attributes:
         service: The service's name; None for the whole secret.
         cause: The underlying reason, if ``reason`` is known to be only its consequence.
-        steps, is_named, error: See ``ServiceCondition``.
+        steps, is_named: See ``ServiceCondition``.
     """
 
     rank: Rank
@@ -88,7 +88,6 @@ class StatusFinding:
     cause: Reason | None = None
     steps: Steps = ()
     is_named: bool = False
-    error: str = ""
 
 
 _NOTHING_FOUND = StatusFinding(
