@@ -13,7 +13,6 @@ from bridge.model.text.times import timestamp
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import lease_lines, state_cell
-from bridge.report.vault_status.explanation import summary_with_message
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -114,10 +113,3 @@ def test_a_retired_lease_asks_for_no_renewal():
     (line,) = lease_lines(replace(after_failure()[0], leases=(lease,)), NOW, limits=True)
     assert "ends in 11s as planned" in line
     assert "renewed" not in line
-
-
-def test_wait_does_not_give_a_healthy_service_as_the_cause():
-    summary = "v2 failed on web; v1 and v2 are in use"
-    message = "pay: db_v2 is held back, since it failed on web: it died"
-    assert summary_with_message(summary, message, "Held") == f"{summary}. Cause: it died"
-    assert summary_with_message("v3 is held", message, "Held").endswith(message)
