@@ -352,6 +352,8 @@ def _changed_fields(outcome: Outcome, view: SwarmView) -> dict[str, object]:
     record = version.fields if version else None
     if record is None or record.former is None:
         return {}
+    if len(record.dates) == 1 and not (record.added or record.removed):
+        return {}  # the secret is that field
     changes = {"replaced": record.replaced, "added": record.added, "removed": record.removed}
     return {f"{change}_fields": list(names) for change, names in changes.items() if names}
 

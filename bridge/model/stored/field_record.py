@@ -68,6 +68,8 @@ class FieldRecord:
             created: When Vault created this version.
             served: The records of the earlier versions that have worked.
         """
+        if set(self.dates.values()) == {created}:
+            return True  # all is new, as when the configuration names another field
         for name in self.fields_that_age(ageless_files).intersection(self.replaced):
             earlier = [self.replaced[name], *(r.dates[name] for r in served if name in r.dates)]
             is_younger = parse_nanoseconds(self.dates[name]) > max(map(parse_nanoseconds, earlier))
