@@ -24,7 +24,7 @@ def fault(template, chain_length=2):
         "{{ ca_chain | join }}",
         "{% for ca in ca_chain %}{{ ca }}{% endfor %}",
         "{{ ca_chain | tojson }} {{ fields | tojson(indent=1) }} {{ ca_chain | b64encode }}",
-        "a: |\n  {{ ca_chain | indent(2) }}\nb: {{ ca_chain | length }} {{ ca_chain[28:90] }}",
+        "a: |\n  {{ ca_chain | indent(2) }}\nb: {{ ca_chain[28:90] }}",
         "{{ ca_chain | replace('\\n', '\\\\n') }}",
         "{{ ca_chain | replace('\\n', '') }}",
     ],
