@@ -16,6 +16,7 @@ from bridge.servers.vault import Vault
 from tests.integration.own_login import metrics_at, vault_findings
 from tests.support.certificates import Authority, Signer
 from tests.support.dated_certificates import issue_between
+from tests.support.pem import make_pair
 from tests.support.processes import eventually, free_port
 from tests.support.vault import VaultServer
 
@@ -49,6 +50,11 @@ def test_a_certificate(lab, tmp_path):
         (warning,) = (f for f in vault_findings(lab) if f["level"] == "warning")
         assert "login certificate expires at" in warning["message"]
         assert str(file) in warning["message"]
+
+        # Vault trusts the root, so it needs no cross-certificate.
+        issue_between(file, -30, YEAR, authority.file)
+        file.write_text(file.read_text() + make_pair("cross", ca=True, days=-1).cert)
+        assert not [f for f in vault_findings(lab) if f["level"] in ("warning", "error")]
 
         issue_between(file, -YEAR, -HOUR, authority.file)
         settings = VaultSettings(

@@ -11,7 +11,7 @@ _DASHES = 5
 
 
 class CaChain(str):
-    """PEM certificates, each beginning on a new line. A loop or an index gives whole certificates.
+    """PEM certificates, each beginning on a new line. Loops, indexes and `length` count these.
 
     Each but the last keeps its newline, so a loop or a ``join`` without a separator gives the text.
     """
@@ -19,10 +19,13 @@ class CaChain(str):
     __slots__ = ()
 
     def _certificates(self) -> list[str]:
-        return _BEFORE_NEXT_CERTIFICATE.split(self)
+        return [pem for pem in _BEFORE_NEXT_CERTIFICATE.split(str(self)) if pem]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._certificates() if self else ())
+        return iter(self._certificates())
+
+    def __len__(self) -> int:
+        return len(self._certificates())
 
     def __reversed__(self) -> Iterator[str]:
         return iter(self[::-1])

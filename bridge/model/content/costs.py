@@ -41,7 +41,7 @@ def size_of(value: object) -> int:
     size, pending = 0, [value]
     for item in pending:
         if isinstance(item, str | bytes):
-            size += len(item)
+            size += _length(item)
         elif isinstance(item, int):
             size += _checked_bit_length(item.bit_length()) // 3
         elif isinstance(item, range):
@@ -74,7 +74,14 @@ def _length_implied_by(value: object) -> int:
 
     For example, the width 80 gives 80, and the string "ab" gives 2.
     """
-    return abs(value) if isinstance(value, int) else len(value) if isinstance(value, Sized) else 0
+    if isinstance(value, int):
+        return abs(value)
+    return _length(value) if isinstance(value, Sized) else 0
+
+
+def _length(value: Sized) -> int:
+    """Return a length, and for any text in characters: that of ``ca_chain`` counts certificates."""
+    return len(str(value) if isinstance(value, str) else value)
 
 
 def _as_str(value: object) -> str:
@@ -138,7 +145,7 @@ def _padding_cost(_subject: object, /, *args: Any, **kwargs: Any) -> int:
 
 def per_item_cost(items: object, /, *_args: Any, **_kwargs: Any) -> int:
     """Return the work, in characters, of a template filter that visits each item or character."""
-    return checked_size(len(items) * STEP_COST) if isinstance(items, Sized) else 0
+    return checked_size(_length(items) * STEP_COST) if isinstance(items, Sized) else 0
 
 
 def _join_cost(items: Iterable[object], d: object = "", attribute: object = None) -> int:
@@ -174,9 +181,11 @@ def _json_cost(value: object, indent: object = None) -> int:
 
 
 def _wordwrap_cost(text: str, width: int = 79, *args: Any, **kwargs: Any) -> int:
-    lines = 2 * len(text) // max(1, int(width)) + len(text.splitlines())
+    lines = 2 * _length(text) // max(1, int(width)) + len(text.splitlines())
     breaks = checked_size(lines * _padding_cost(text, *args, **kwargs))
-    return breaks + len(text) * STEP_COST + lines * len(text) // _NATIVE_OPS_PER_CHARACTER**2
+    return (
+        breaks + _length(text) * STEP_COST + lines * _length(text) // _NATIVE_OPS_PER_CHARACTER**2
+    )
 
 
 def _search_cost(text: object, /, *args: Any, **kwargs: Any) -> int:
@@ -207,8 +216,10 @@ def _codec_cost(text: object, encoding: str = "utf-8", errors: str = "") -> int:
 def _translate_cost(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
     new = table.values() if isinstance(table, Mapping) else table or ()
     return checked_size(
-        len(text)
-        * max((len(replacement) for replacement in new if isinstance(replacement, str)), default=1)
+        _length(text)
+        * max(
+            (_length(replacement) for replacement in new if isinstance(replacement, str)), default=1
+        )
     )
 
 

@@ -34,6 +34,10 @@ class DamageSign(Enum):
     SHARED_LINE = "has spaces or other text before a PEM block, or text after it, on the same line"
     SPELLED_OUT = "has a PEM block in single characters, as from a loop or a `join` over a text"
     REFORMATTED = "has a PEM block that is indented, or whose line breaks were changed"
+    REFUSED_BY_SSH = (
+        "has an OpenSSH key that ssh refuses: it must begin the file, have no CRLF, and end with a"
+        " newline (write it as `FIELD=@file`, since `$(cat file)` drops that newline)"
+    )
     MISMATCHED = "has a certificate that does not fit the private key beside it"
     KEY_MISMATCHED = "has a private key that does not fit the certificate beside it"
     EXPIRED = "has a certificate that has expired"

@@ -1,8 +1,9 @@
 """Finds the PEM blocks in a file, and says which of them cannot be read.
 
-A *PEM file* begins with a block, and is held to what OpenSSL reads. In any other file the blocks
-are *embedded*, as in JSON, YAML or dotenv. These formats escape, indent and fold text in many ways,
-so an embedded block in an unknown spelling passes. So do unknown types, such as PGP's.
+A *PEM file* begins with a block, or with the text that OpenSSL prints before one. It is held to
+what OpenSSL reads, or for an OpenSSH key to what ssh reads. In any other file the blocks are
+*embedded*, as in JSON, YAML or dotenv. These formats escape, indent and fold text in many ways, so
+an embedded block in an unknown spelling passes. So do unknown types, such as PGP's.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ _MARKER = re.compile(
 )
 _COMMENT = re.compile(rb"^[ \t]*+[#;].*", re.MULTILINE)
 _PEM_FILE_START = re.compile(rb"(?:%b)?\s*+-*+BEGIN " % _BOM)
+_OPENSSL_TEXT = re.compile(rb"subject=|issuer=|Bag Attributes|Certificate:\s++Data:")
 _SPELLED_OUT = re.compile(rb"B([^A-Z]{1,80}+)E\1G\1I\1N\1")
 _CONTINUATION = re.compile(rb"\\\r?\n[ \t]*+(?:\\(?= ))?")
 _FOLDED_MARKER = re.compile(rb"-(?:BEGIN|END)\s[A-Z0-9\s]{1,200}+-")
@@ -76,7 +78,7 @@ def read_blocks(data: bytes) -> list[Block]:
     if b"BEGIN" not in data and b"END" not in data:
         return blocks
     data = _COMMENT.sub(b"#", data)
-    is_pem_file = bool(_PEM_FILE_START.match(data, _end_of_leading_comments(data)))
+    is_pem_file = bool(_PEM_FILE_START.match(data, _end_of_leading_text(data)))
     if not is_pem_file:
         data = _unfold(data)
     markers = list(_MARKER.finditer(data))[::-1]
@@ -90,7 +92,10 @@ def read_blocks(data: bytes) -> list[Block]:
     return blocks
 
 
-def _end_of_leading_comments(data: bytes) -> int:
+def _end_of_leading_text(data: bytes) -> int:
+    """Return where a file's comments end, or the lines that OpenSSL prints before a block."""
+    if _OPENSSL_TEXT.match(data):
+        return data.rfind(b"\n", 0, data.find(b"BEGIN ")) + 1
     return len(data) - len(data.lstrip(b"#\r\n"))
 
 
@@ -144,7 +149,11 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
         return Block(label, der, DamageSign.JOINED)
     if not is_pem_file:
         return Block(label, der)
-    return Block(label, der, _damage_to_lines(before, body, after))
+    sign = _damage_to_lines(before, body, after)
+    if label == _OPENSSH_KEY and not sign:
+        has_exact_lines = body.startswith(b"\n") and data.startswith(b"\n", stop)
+        sign = None if start == 0 and has_exact_lines else DamageSign.REFUSED_BY_SSH
+    return Block(label, der, sign)
 
 
 def _unescape(match: re.Match[bytes]) -> bytes:

@@ -452,7 +452,7 @@ class Login:
 
     def _past_end(self, files: Files) -> LoginEnd | None:
         """Return the expiry of the credential in ``files``, if it is known and has passed."""
-        end = read_login_end(self._auth)
+        end = read_login_end(self._auth, has_failed=True)
         if self._known_end and self._known_end[0] == files:
             end = self._known_end[1]
         return end if end and end.at <= time.time() + MIN_EXPIRY_MARGIN else None

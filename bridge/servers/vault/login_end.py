@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import json
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -94,22 +95,32 @@ class ReplacementWatch:
         return None if end.is_left_to_program(now, was_replaced=was_replaced) else end.at
 
 
-def read_login_end(auth: Auth) -> LoginEnd | None:
+def read_login_end(auth: Auth, *, has_failed: bool = False) -> LoginEnd | None:
     """Return the expiry that the login's file states; None if it states none."""
     if auth.client_certificate:
-        return read_certificate_end(auth.client_certificate[0], "login certificate")
+        file = auth.client_certificate[0]
+        return read_certificate_end(file, "login certificate", has_failed=has_failed)
     return _read_jwt_end(auth.signed_claims_file) if auth.signed_claims_file else None
 
 
-def read_certificate_end(file: str, name: str = "client certificate") -> LoginEnd | None:
-    """Return the first expiry in a PEM file with a certificate and its chain; None if unknown."""
+def read_certificate_end(
+    file: str, name: str = "client certificate", *, has_failed: bool = False
+) -> LoginEnd | None:
+    """Return the first expiry in a PEM file with a certificate and its chain; None if unknown.
+
+    Args:
+        has_failed: Whether Vault has refused the certificate. Only then does an expired CA count,
+            since it may be a cross-certificate that Vault does not need.
+    """
     from cryptography import x509  # noqa: PLC0415 - slow import
 
     try:
         chain = x509.load_pem_x509_certificates(read_text(file).encode())
-        first = min(chain, key=lambda certificate: certificate.not_valid_after_utc)
     except (OSError, ValueError, x509.InvalidVersion):
         return None  # the login says what is wrong with the file
+    now = time.time()
+    issuers = [ca for ca in chain[1:] if has_failed or ca.not_valid_after_utc.timestamp() > now]
+    first = min([chain[0], *issuers], key=lambda certificate: certificate.not_valid_after_utc)
     at = first.not_valid_after_utc.timestamp()
     lifetime = at - first.not_valid_before_utc.timestamp()
     if first is not chain[0]:

@@ -103,7 +103,7 @@ def _expired_client_certificate(error: Exception, settings: VaultSettings) -> Lo
         may_be_refused = any(isinstance(cause, resets) for cause in cause_chain(error))
     if not file or not may_be_refused:
         return None
-    end = read_certificate_end(file)
+    end = read_certificate_end(file, has_failed=True)
     return end if end and end.at <= time.time() else None
 
 

@@ -1,6 +1,7 @@
 """``ca_chain`` is one text, and gives whole certificates to a loop, an index or a slice."""
 
 from bridge.model.content.ca_chain import CaChain
+from bridge.model.content.costs import size_of
 
 FIRST, SECOND = (f"-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----" for body in "AB")
 CHAIN = CaChain(f"{FIRST}\n{SECOND}")
@@ -10,6 +11,11 @@ def test_a_loop_gives_the_text_in_whole_certificates():
     assert list(CHAIN) == [f"{FIRST}\n", SECOND]
     assert "".join(reversed(CHAIN)) == f"{SECOND}\n{FIRST}"
     assert list(CaChain("")) == []
+
+
+def test_its_length_counts_certificates_and_its_cost_characters():
+    assert (len(CHAIN), len(CaChain(""))) == (2, 0)
+    assert size_of(CHAIN) == size_of(f"{FIRST}\n{SECOND}")
 
 
 def test_an_index_or_a_short_slice_counts_certificates():

@@ -3,7 +3,9 @@
 import base64
 import itertools
 import json
+import shutil
 import ssl
+import subprocess
 import textwrap
 import time
 from contextlib import suppress
@@ -11,6 +13,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from cryptography.hazmat.primitives import serialization
 
 from bridge.model.content.certificates import certificate_flaws
 from bridge.model.content.flaws import DamageSign, describe_flaws
@@ -118,6 +121,44 @@ def test_yaml_may_fold_a_line_anywhere(style):
         for key, expected in ((KEY, set()), (OLD.key, {DamageSign.MISMATCHED})):
             text = yaml.dump({"a": CERT + CHAIN, "b": key}, default_style=style, width=width)
             assert signs(text) == expected, width
+
+
+@pytest.mark.parametrize("preamble", ["subject=CN = peer\n", "Bag Attributes\n    name: a\n"])
+def test_openssl_s_own_text_before_a_block_excuses_no_damage(preamble):
+    assert signs(preamble + CERT) == set()
+    assert signs(preamble + textwrap.indent(CERT, "  ")) == {DamageSign.REFORMATTED}
+    assert signs(preamble + CERT.replace("\n", " ")) == {DamageSign.REFORMATTED}
+    assert signs(preamble + "".join([*LINES[:3], "\n", *LINES[3:]])) == {DamageSign.UNREADABLE}
+
+
+def test_a_variable_called_subject_is_no_text_of_openssl():
+    assert signs(dotenv({"subject": "peer", "PEM": CERT.strip()})) == set()
+
+
+SSH_KEY = NEW.private_key.private_bytes(
+    serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
+).decode()
+SSH_KEYS = {
+    "as written": (SSH_KEY, True),
+    "a further newline": (SSH_KEY + "\n", True),
+    "no last newline": (SSH_KEY.strip(), False),
+    "CRLF": (SSH_KEY.replace("\n", "\r\n"), False),
+    "a space at the end": (SSH_KEY.strip() + " \n", False),
+    "an empty first line": ("\n" + SSH_KEY, False),
+    "BOM": ("\ufeff" + SSH_KEY, False),
+}
+
+
+@pytest.mark.parametrize(("text", "works"), SSH_KEYS.values(), ids=SSH_KEYS)
+def test_an_openssh_key_is_judged_as_ssh_does(text, works, tmp_path):
+    assert signs(text) == (set() if works else {DamageSign.REFUSED_BY_SSH})
+    assert signs(json.dumps({"key": text.strip()})) == set()
+    if shutil.which("ssh-keygen"):
+        file = tmp_path / "key"
+        file.touch(0o600)
+        file.write_bytes(text.encode())
+        read = subprocess.run(["ssh-keygen", "-y", "-f", file], capture_output=True, check=False)
+        assert (read.returncode == 0) == works
 
 
 BROKEN = {
