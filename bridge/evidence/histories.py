@@ -46,7 +46,7 @@ class RecordedRotation:
         reached_service: Whether any service has had it, by a rollout or by a deploy.
         content_created: When its content was first written, if a record dates that.
         oldest_part: The file or field that has this date, as in "file key"; None for the whole.
-        changes: The names of the fields that it has "replaced", "added" and "removed".
+        changes: The names of its changed fields, by a word such as "replaced" or "added".
         unchanged: Whether services already had content this recent, so that it is no rotation.
         is_first_version: Whether the records show no version that it replaces, so that it is no
             rotation.
@@ -107,7 +107,7 @@ class RecordedRotation:
         self._add_creation_details(record, at)
         self._add_docker_name(record)
         self._add_content_date(record)
-        for change in ("replaced", "added", "removed"):
+        for change in ("replaced", "uncompared", "added", "removed"):
             if isinstance(names := record.get(f"{change}_fields"), list):
                 self.changes[change] = list(map(str, names))
         if is_failed_revocation(record):

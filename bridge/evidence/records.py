@@ -354,7 +354,12 @@ def _changed_fields(outcome: Outcome, view: SwarmView) -> dict[str, object]:
         return {}
     if len(record.dates) == 1 and not (record.added or record.removed):
         return {}  # the secret is that field
-    changes = {"replaced": record.replaced, "added": record.added, "removed": record.removed}
+    changes = {
+        "replaced": [name for name in record.replaced if name not in record.uncompared],
+        "uncompared": [name for name in record.replaced if name in record.uncompared],
+        "added": record.added,
+        "removed": record.removed,
+    }
     return {f"{change}_fields": list(names) for change, names in changes.items() if names}
 
 

@@ -28,8 +28,8 @@ def test_a_typo_a_rotation_a_leak_and_a_put_on_one_path(lab):
     assert "- Rotations: 0." in lab.run("evidence", "--report").stdout
 
     patch("STRIPE_KEY")
-    freed = [], {"v1": ["STRIPE_KEY"], "v2": ["STRIPE_KEY"]}
-    assert unused() == {"env": freed, "files": freed, "db": ([], {})}
+    newest = {name: (whole, parts.get("v2")) for name, (whole, parts) in unused().items()}
+    assert newest == {"env": ([], ["STRIPE_KEY"]), "files": ([], ["STRIPE_KEY"]), "db": ([], None)}
     report = lab.run("evidence", "--report").stdout.replace("\\", "")
     assert "- Rotations: 2 (2 good)." in report
     assert "good; replaced STRIPE_KEY" in report

@@ -26,6 +26,7 @@ TEMPLATE = "{{ DB_PASSWORD }} {{ JWT_SECRET | default('') }} {{ STRIPE_KEY }}"
 FORMS = {
     "field": {name.lower(): content for name, content in RAW.items()},
     "files": {"app": Content(format=Format.FILES, files=tuple(RAW.items()))},
+    "all": {"app": Content(format=Format.FILES, every_field=True)},
     "json": {"app": Content(format=Format.JSON)},
     "dotenv": {"app": Content(format=Format.DOTENV)},
     "template": {"app": Content(format=Format.TEMPLATE, template=TEMPLATE)},
