@@ -65,8 +65,12 @@ class FieldComparer:
             was_read = names.intersection(former.fields.dates if former.fields else former_names)
             is_equal = self._compare(former, was_read)
             for name in sorted(was_read):
-                if not is_equal.get(name) and dates[name] != self._date_in(former, name):
-                    replaced[name] = self._date_in(former, name)
+                date = self._date_in(former, name)
+                if is_equal.get(name, dates[name] == date):
+                    continue
+                replaced[name] = date
+                if dates[name] == date:  # as of two hand-made secrets from the same moment
+                    dates[name] = action.identity.created
             uncompared |= replaced.keys() - is_equal.keys()
         return FieldRecord(
             dates=dict(sorted(dates.items())),

@@ -85,11 +85,13 @@ def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVer
 
 
 def _has_only_current_values(version: SecretVersion, newest: SecretVersion) -> bool:
-    # The labels `same` form a chain, which breaks when a version in between is destroyed.
-    has_same_dates = newest.dated and newest.dated.files == version.content_dates.files
-    if has_same_dates and version.shape == newest.shape:
-        return True
-    return replaced_fields(version, newest) is None
+    freed = replaced_fields(version, newest)
+    if freed is None or freed.fields:
+        return freed is None
+    # Without a record, the files' dates tell. The labels `same` alone form a chain, which breaks
+    # when a version in between is destroyed.
+    has_same_dates = newest.dated is not None and newest.dated.files == version.content_dates.files
+    return has_same_dates and version.shape == newest.shape
 
 
 def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:

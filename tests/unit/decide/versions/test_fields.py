@@ -204,3 +204,14 @@ def test_a_freed_field_stays_so_during_the_rotation_of_another():
     app.run("pause app")
     app.rotate("app", DB_PASSWORD="db-2")
     assert app.revocable == {("STRIPE_KEY", 1)}
+
+
+def test_without_records_a_destroyed_version_in_between_frees_no_equal_value():
+    app = App("field", skips=False)
+    app.rotate("app", note="the leaked value is copied into this version")
+    app.rotate("app", STRIPE_KEY="stripe-2")
+    app.forget_records()
+    app.vault.destroy("app", 2)
+    app.settle()
+    assert app.condition("db_password").unused == ()
+    assert app.condition("stripe_key").unused
