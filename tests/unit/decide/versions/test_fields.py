@@ -206,12 +206,15 @@ def test_a_freed_field_stays_so_during_the_rotation_of_another():
     assert app.revocable == {("STRIPE_KEY", 1)}
 
 
-def test_without_records_a_destroyed_version_in_between_frees_no_equal_value():
+@pytest.mark.parametrize("has_record", [True, False])
+def test_a_destroyed_version_in_between_frees_no_equal_value(has_record):
     app = App("field", skips=False)
-    app.rotate("app", note="the leaked value is copied into this version")
-    app.rotate("app", STRIPE_KEY="stripe-2")
-    app.forget_records()
+    app.configure(retain=Retain(5, 0.0))
+    for number in (2, 3, 4):
+        app.rotate("app", STRIPE_KEY=f"stripe-{number}")
+    if not has_record:
+        app.forget_records()
     app.vault.destroy("app", 2)
     app.settle()
     assert app.condition("db_password").unused == ()
-    assert app.condition("stripe_key").unused
+    assert app.condition("stripe_key").unused == (1, 3)
