@@ -43,6 +43,8 @@ def step_sentence_with_command(step: Step, name: str, service: str) -> str:
             return step_sentence(step, f"{key}: {value}" if value else key)
         case Undelete():
             return step_sentence(step, "vault kv undelete")
+        case Write(rolls_back_first=True):
+            return f"{step_sentence(step, 'vault kv rollback')}, then `vault kv patch`"
         case Write():
             return step_sentence(step, suffix=" to Vault")
         case _:

@@ -70,9 +70,11 @@ class Write:
     Attributes:
         corrects: Whether the current version is bad, so that returning to an earlier version may
             help too.
+        rolls_back_first: Whether the write follows such a return, which restores dropped fields.
     """
 
     corrects: bool = False
+    rolls_back_first: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,10 +42,10 @@ _TASKS = Shell(("docker", "service", "ps", "--no-trunc", SERVICE), only_shows=Tr
 _SEE_TASKS = Step("read the tasks' errors", _TASKS)
 _CORRECT = Step("write a corrected value", Write(corrects=True))
 _UNDO_PUT = Step(
-    "undo the write with `vault kv rollback`, and repeat it with `vault kv patch`",
+    "roll the path back first, and then patch it",
+    Write(rolls_back_first=True),
     when="a `put` has dropped fields",
     kinds=("kv",),
-    by=Owner.WRITER,
 )
 _NEW_VERSION = Step("write a new version", Write())
 _WRITE_NEW_PIPELINE_LEASE = Step("write another version", Write(), needs=SourceTrait.PIPELINE)

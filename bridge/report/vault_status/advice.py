@@ -195,6 +195,8 @@ class VaultUserAdviser:
             case Write() if self._is_write_by_pipeline(step):
                 text = step_sentence(Step(_RERUN_PIPELINE, when=step.when))
                 return f"{text}: it writes a new lease to {source}"
+            case Write(rolls_back_first=True):
+                return step_sentence(step)  # the step before it has both commands
             case Write(corrects):
                 # `put` would drop the path's other fields, and `patch` needs a current version.
                 reasons = {self.condition.reason, self.condition.cause}
