@@ -37,6 +37,7 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
 from bridge.model.configuration.desired import (
+    ANY_FIELD,
     Content,
     Decode,
     Desired,
@@ -273,7 +274,6 @@ def _build_desired_state(
             settle=rollout.settle,
             settle_max=rollout.settle_max,
             bake=rollout.bake,
-            is_bake_set="bake" in rollout.model_fields_set,
             timeout=rollout.timeout,
             all_go_back=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",
@@ -351,7 +351,7 @@ def _build_desired_secret(
         file_adopt_names=tuple(_adopt_names_of_files(secret)),
         mistake=missing_field_error(kind, section, content),
         rotates=_rotates_setting_by_file(secret),
-    )
+    ).with_fields([ANY_FIELD])
 
 
 def _file_and_alias_pairs(

@@ -19,6 +19,8 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import NAME_RULE, is_valid_name
 
+_REMOVAL = "a patch with the value null removes a field"
+
 
 def with_fields_of_entries(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration with the mirrored fields of each entry that has ``files: all``."""
@@ -34,7 +36,7 @@ def with_mirrored_fields(secret: DesiredSecret, instance: str, swarm: SwarmView)
         is_usable = not (version.is_quarantined_for_all or version.outlived)
         if is_usable and version.file and version.identity.source == secret.source:
             return secret.with_fields(version.as_stored_in_labels.files)
-    # Until the first version, a field that a listed service asks for is presumed to exist.
+    # Until the first version, a field that a service asks for is presumed to exist.
     return secret.with_fields({e.file for m in secret.services for e in m.files if e.file})
 
 
@@ -61,4 +63,4 @@ def require_usable_names(secret: str, fields: Collection[str], owners: Mapping[s
             continue
         problems.append(f"the field {field[:64]!r} would be called {name[:64]!r}, {why}")
     if problems:
-        raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "; ".join(problems[:3]))
+        raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "; ".join((*problems[:3], _REMOVAL)))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from bridge.decide.inputs.fields import with_fields_of_entries
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees
 from bridge.model.configuration.desired import Desired
@@ -105,6 +106,7 @@ def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
 
 def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration plus every already mirrored secret of its trees, even if unused."""
+    configured = with_fields_of_entries(configured, swarm)
     names = {v.secret for v in swarm.versions if v.instance == configured.instance}
     expanded_trees = expand_trees(configured, World(_empty_vault_view(swarm.as_of), swarm), names)
     return replace(configured, secrets=(*configured.secrets, *expanded_trees.secrets))

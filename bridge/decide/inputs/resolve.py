@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator
 from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
-from bridge.decide.inputs.fields import with_fields_of_entries
+from bridge.decide.inputs.fields import with_fields_of_entries, with_mirrored_fields
 from bridge.decide.inputs.trees import ExpandedTrees, expand_trees
 from bridge.model.configuration.desired import (
     AskedBy,
@@ -103,7 +103,8 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
         else:
             holds.append(result)
     for name, mappings in added.items():
-        secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
+        secret = replace(secrets[name], services=(*secrets[name].services, *mappings))
+        secrets[name] = with_mirrored_fields(secret, configured.instance, world.swarm)
     desired = replace(configured, secrets=tuple(secrets.values()))
     return ResolvedConfiguration(desired, tuple(holds), expanded_trees.watched)
 

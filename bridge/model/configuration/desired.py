@@ -105,6 +105,9 @@ class KvLease:
 MAX_FILES = 100
 """The most files of one secret. Each alias has a copy of the label that lists them all."""
 
+ANY_FIELD = "*"
+"""The file that stands for the fields of ``files: all`` while those are unknown."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Content:
@@ -120,7 +123,7 @@ class Content:
         files: For ``files``: the name and content rules of each file.
         password_file: For ``pkcs12``: the file that holds the keystore's password.
         every_field: Whether it has ``files: all``. ``files`` are then the fields of one version,
-            or empty in the configuration itself.
+            or ``ANY_FIELD`` in the configuration itself.
     """
 
     format: Format
@@ -431,7 +434,7 @@ class Tree:
         aliases = (("", name),) if self.alias else ()
         return DesiredSecret(
             name=name, source=source, content=self.content, max_age=self.max_age, aliases=aliases
-        )
+        ).with_fields([ANY_FIELD])
 
 
 class ServiceKind(StrEnum):
@@ -493,7 +496,6 @@ class Rollout:
         guesses_workers: Whether a service of unknown kind counts as a worker.
         starts_with_one: Whether only one service at a time gets a version, until some service has
             finished its update to it.
-        is_bake_set: Whether the configuration file sets ``bake``.
     """
 
     max_in_flight: int = 1
@@ -511,7 +513,6 @@ class Rollout:
     services: tuple[ServiceRule, ...] = ()
     guesses_workers: bool = False
     starts_with_one: bool = False
-    is_bake_set: bool = False
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds for which tasks with a health check must stay up on a new version.
