@@ -30,6 +30,11 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import INSTANCE, REMADE
 from bridge.model.versions.names import candidate_docker_names
 
+_STEPS_FOR_FIELD = (
+    Step("give the field another name"),
+    Step("list the path's `files` in an entry, which can adopt or rename an alias"),
+)
+
 
 @dataclass(frozen=True, slots=True)
 class TakenName:
@@ -112,7 +117,9 @@ def report_taken_alias_names(secret: DesiredSecret, desired: Desired, swarm: Swa
         is_of_tree = tree_that_provides_secret(secret.name, secret.source, desired.trees)
         reason = Reason.NAME_CLASH if is_of_tree else Reason.ALIAS_UNMANAGED
         message, steps = _describe_holder(holder, USUAL_STEPS[reason], desired.instance, swarm)
-        if not is_of_tree and swarm.may_be_adopted(holder.id, desired.instance):
+        if secret.content.every_field:
+            steps = _STEPS_FOR_FIELD  # its writer chose the name, and may not know that secret
+        elif not is_of_tree and swarm.may_be_adopted(holder.id, desired.instance):
             warnings.append(Hold(secret=secret.name, reason=reason, message=message, steps=steps))
             continue
         paths = tuple(filter(None, (secret.source, secret.lease.rotate_on)))

@@ -399,7 +399,8 @@ _STEPS_FOR_SERVICE_OWNERS: Mapping[Reason, Steps] = {
         Step("read the service's log", _LOGS, when="it fails again", then=True),
     ),
     Reason.ALIAS_OUTDATED: (
-        Step("let the service that the message names finish its update, or lift its hold"),
+        Step("let the service finish its update, or lift its hold", when="the message names one"),
+        Step("recreate the version", Command("resync"), when="its files or format were changed"),
         replace(_NEW_VERSION, when="the value cannot be had"),
     ),
     Reason.ALIAS_UNMANAGED: (Step("give `alias` another name"),),

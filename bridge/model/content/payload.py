@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any, NoReturn, assert_never
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
+from bridge.model.configuration.desired import ANY_FIELD, Content, Decode, Format, TrailingNewline
 from bridge.model.content.fields import fields_as_strings, from_base64, string_field_value
 from bridge.model.reasons import Reason
 
@@ -54,7 +54,7 @@ def render_files(
             has already rendered, and may be empty. Fields of an issued credential that are not
             strings are converted to text instead of refused, since users cannot correct them.
     """
-    if content.every_field and not content.files:
+    if content.every_field and content.by_file.keys() <= {"", ANY_FIELD}:
         content = content.for_files(fields)
     values = {}
     for file, file_content in content.by_file.items():
