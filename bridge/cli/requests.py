@@ -120,6 +120,10 @@ def _command_callback(
                     read_vault_via_leader_or_directly, swarm, configuration, Clock()
                 )
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
+            if make_request.__name__ != "forget":  # that is for names which have left the file
+                arguments["name"] = operator.secret_called(arguments["name"])
+            if "more" in arguments:
+                arguments["more"] = tuple(map(operator.secret_called, arguments["more"]))
             name = arguments["name"]
             # Read first: once the user is dropped, its generation may be gone too.
             at_risk = _leaked_users_with_lasting_sessions(swarm, desired, **arguments)

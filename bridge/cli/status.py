@@ -76,6 +76,7 @@ def status(
         )
     if not watch:
         observation = _read_swarm_and_status(options.load(), ask_vault=ask_vault)
+        name = observation.secret_called(name)
         if options.as_json:
             _print_json(observation, name)
         else:
@@ -106,6 +107,7 @@ def _watch(options: Options, name: str, *, wide: bool, whole: bool) -> None:
             time.sleep(REFRESH)
             continue
         has_printed = True
+        name = observation.secret_called(name)
         if out.is_dumb_terminal or not sys.stdout.isatty():
             _print_text(observation, name, out, wide=wide, whole=whole)
         else:
@@ -131,6 +133,12 @@ class _SwarmReadWithStatus:
     shown: _StatusResult
     now: float
     requests: RequestsStatus | None
+
+    def secret_called(self, name: str) -> str:
+        """Return the name of the secret that has a file or alias of this name; else ``name``."""
+        from bridge.decide.inputs.inferred import resolve_without_vault
+
+        return name and resolve_without_vault(self.desired, self.view).secret_called(name)
 
     def condition_of(self, name: str) -> Condition:
         """Return the condition of one secret. Raises ``click.UsageError`` if there is none."""

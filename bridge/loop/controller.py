@@ -388,7 +388,8 @@ class Loop:
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.let_next_cycle_wait_for_vault(inf if timeout is None else timeout / 10)
             step = self._run_cycle_retrying_if_leadership_lost(vault=True)
-            if apply_fields and self._request_file_field_changes(step, names):
+            secrets = selection.secret_names(step.plan)
+            if apply_fields and self._request_file_field_changes(step, secrets):
                 step = self._run_cycle_retrying_if_leadership_lost()
             self._ask_leader_to_read_vault(step)
             while not (

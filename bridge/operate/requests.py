@@ -655,6 +655,12 @@ class Operator:
             message += f" It still has versions of {', '.join(others)}."
         return message
 
+    def secret_called(self, name: str) -> str:
+        """Return the name of the secret that has a file or alias of this name; else ``name``."""
+        if not name or any(secret.name == name for secret in self._desired.secrets):
+            return name  # saves a read of the swarm
+        return resolve_without_vault(self._desired, self._read_swarm()).secret_called(name)
+
     # --- the servers -----------------------------------------------------------------------------
 
     def _read_vault_then_swarm(self, name: str) -> tuple[SwarmView, VaultReadAnswer]:

@@ -6,9 +6,10 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees, is_about_empty_tree
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import affected_names
+from bridge.model.cycle.actions import CreateSecret, affected_names
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
@@ -20,8 +21,8 @@ class SecretSelection:
     """The secrets that an operator has named in ``sync NAME...``.
 
     Attributes:
-        names: The secrets' names; empty for all secrets. A secret may come from an entry of the
-            configuration, from a tree, or from a service's label.
+        names: The names of secrets, or of their files or aliases; empty for all secrets. A secret
+            may come from an entry of the configuration, from a tree, or from a service's label.
     """
 
     desired: Desired
@@ -35,6 +36,26 @@ class SecretSelection:
         """
         return {secret.name for secret in self.desired.secrets}.issuperset(self.names)
 
+    def secret_names(self, plan: Plan) -> set[str]:
+        """Return the selected names, with that of its secret in place of a file's or alias's."""
+        return {secret for name in self.names for secret in self._secrets_called(name, plan)}
+
+    def _secrets_called(self, name: str, plan: Plan) -> list[str]:
+        """Return the secrets that a name may stand for.
+
+        A field of ``files: all`` is unknown until it is mirrored, so any such secret counts whose
+        name it begins with.
+        """
+        known = [condition.name for condition in plan.conditions]
+        if secrets := [s for s in (name, self.desired.secret_called(name)) if s in known]:
+            return secrets
+        return [s for s in known if name.startswith(f"{s}_") and self._has_every_field(s)] or [name]
+
+    def _has_every_field(self, name: str) -> bool:
+        entries = [secret for secret in self.desired.secrets if secret.name == name]
+        trees = [tree for tree in self.desired.trees if tree.could_produce_name(name)]
+        return any(each.content.every_field for each in entries or trees)
+
     def names_without_status(self, plan: Plan) -> list[str]:
         """Return the selected names that a plan reports nothing about.
 
@@ -44,13 +65,21 @@ class SecretSelection:
         reported = {c.name for c in plan.conditions if not is_about_empty_tree(c.name, c.reason)}
         return [
             name
-            for name in self.names
+            for name in sorted(self.secret_names(plan))
             if reported.isdisjoint((name, *self._subjects_that_may_explain_absence(name, plan)))
         ]
 
     def unknown_names(self, plan: Plan, world: World) -> list[str]:
-        """Return the names that match neither a secret nor a path in a tree."""
+        """Return the names that match no secret, file or alias, and no path in a tree."""
         names = self.names_without_status(plan)
+        # A field may yet come with a version that is held, or still to be mirrored.
+        pending = {hold.secret for hold in plan.holds}
+        pending.update(a.secret for c in plan.chains for a in c if isinstance(a, CreateSecret))
+        for name in self.names:
+            secrets = self._secrets_called(name, plan)
+            if name not in secrets and pending.isdisjoint(secrets):
+                resolved = resolve_trees_and_labels(self.desired, world).desired
+                names += [name] if resolved.secret_called(name) == name else []
         if not names:
             return []
         expanded_trees = expand_trees(self.desired, world, ())
@@ -64,8 +93,9 @@ class SecretSelection:
         if not self.names:
             return plan
         # A tree's hold concerns only the names that have no secret because of it.
-        subjects = {"", *self.names}
-        for name in set(self.names).difference(condition.name for condition in plan.conditions):
+        names = self.secret_names(plan)
+        subjects = {"", *names}
+        for name in names.difference(condition.name for condition in plan.conditions):
             subjects.update(self._subjects_that_may_explain_absence(name, plan))
 
         conditions = tuple(c for c in plan.conditions if c.name in subjects)
