@@ -31,6 +31,7 @@ SET_UP, WRITE, NAME = (
     "Write a secret to the folder",
     "Name it in the stack file",
 )
+FOLDER, TOKEN = "secret/shop/swarm", "shop_api_MAIL_TOKEN"
 PICKY = "sh -c '! grep -rq typo /run/secrets && exec sleep 1d'"
 
 
@@ -40,17 +41,37 @@ def _set_the_folder_up(site, team):
     assert re.search("warning.*no path below", site.sh("vault-bridge check"))
     eventually(lambda: "no path below" in site.sh("vault-bridge status"))
     assert "status '" not in site.sh("vault-bridge status")
-    site.sh("vault-bridge sync shop_mail_token", 2)
+    site.sh(f"vault-bridge sync {TOKEN}", 2)
     team.sh("vault-bridge list")
 
 
+def _task_ids(site, service):
+    return {task["ID"] for task in site.swarm.tasks(service)}
+
+
 def _write_a_new_secret(site, team, value):
+    """The path gets a further field while the service `pay` mounts another."""
     bridges = site.bridges()
-    (team.folder / "new-key").write_text(value)
+    for file, text in (("db-password", "d-1"), ("stripe-key", "s-1"), ("new-key", value)):
+        (team.folder / file).write_text(text)
     team.follow(ADD, WRITE, "kv put")
-    assert "shop_mail_token" in site.swarm.secret_names()
-    assert site.bridges() == bridges
-    team.sh("vault kv get secret/shop/swarm/mail_token", 2)
+    site.sh("vault-bridge sync shop_api_STRIPE_KEY")
+    site.swarm.create_service("pay", replicas=1, secrets=[("shop_api_STRIPE_KEY", "key")])
+    tasks = _task_ids(site, "pay")
+    team.follow(ADD, WRITE, "kv patch")
+    assert TOKEN in site.swarm.secret_names()
+    assert (site.bridges(), _task_ids(site, "pay")) == (bridges, tasks)
+    team.sh(f"vault kv get {FOLDER}/api", 2)
+
+
+def _rotate_one_field(site, team):
+    tasks = _task_ids(site, "pay")
+    (team.folder / "new-key").write_text("m-2")
+    team.follow(ADD, WRITE, "kv patch")
+    assert site.file(TOKEN) == "m-2"
+    assert _task_ids(site, "pay") == tasks
+    site.sh(f"vault-bridge status {TOKEN} && vault-bridge resume {TOKEN}")
+    assert "there is no secret" in site.sh("vault-bridge sync shop_api_MAIL_TOKN", 2)
 
 
 def _destroyed(site, path):
@@ -83,11 +104,12 @@ class Shop:
         stack, _, _ = instead(SHOP, {"sleep 1d": PICKY}).partition("vault-bridge sync")
         site.sh(for_a_test(stack))
         site.follow(ADD, NAME)
-        site.wait_for("shop_mail_token")
+        site.wait_for(TOKEN)
         site.follow(ADD, steps(ADD)[3])
         site.wait_for("api_key")
         site.swarm.create_service("reports", replicas=1, secrets=[("db_v1", "db")])
-        assert (site.file("shop_mail_token"), site.file("api_key")) == ("m-1", "k-123")
+        assert (site.file(TOKEN), site.file("api_key")) == ("m-1", "k-123")
+        _rotate_one_field(site, self.team)
 
     def write_key(self, value, code=0):
         (self.team.folder / "new-key").write_text(value)
@@ -177,17 +199,17 @@ def test_a_week_after_moving_in(site):
     operators.deploy_the_edited_file()
     _set_the_folder_up(site, team)
     _write_a_new_secret(site, team, "m-1")
-    operators.stack["services"]["api"]["secrets"].append("shop_mail_token")
+    operators.stack["services"]["api"]["secrets"].append(TOKEN)
     operators.stack["services"]["api"]["command"] = PICKY
-    operators.stack["secrets"]["shop_mail_token"] = {"external": True}
-    site.sh("vault-bridge sync shop_mail_token")
+    operators.stack["secrets"][TOKEN] = {"external": True}
+    site.sh(f"vault-bridge sync {TOKEN}")
     operators.deploy()
 
     path = "secret/shop/swarm/mail_token"
     (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
     rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
     assert re.search(r"before you revoke v1\b", team.sh(f"printf m-2 > new-key\n{rotate}"))
-    assert site.file("shop_mail_token") == "m-2"
+    assert site.file(TOKEN) == "m-2"
 
     failure = team.sh(f"printf typo > new-key\n{rotate}", 5)
     (team.folder / "fields.json").write_text('{"value": "m-4"}')
@@ -198,7 +220,7 @@ def test_a_week_after_moving_in(site):
     replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
     output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\n{replace}""")
     assert re.search(r"before you revoke v4\b", output)
-    assert site.file("shop_mail_token") == "m-5"
+    assert site.file(TOKEN) == "m-5"
 
     _mistype_a_new_secret(team)
     _share_a_folder_with_the_entries(site, team)

@@ -67,6 +67,9 @@ class _Operator:
 
         return request
 
+    def secret_called(self, name: str) -> str:
+        return name.removesuffix("_password")
+
     def add_latest_vault_writes_to_wait_for(self, _name: str) -> list[str]:
         return []
 
@@ -117,6 +120,12 @@ def test_command_passes_its_arguments_to_the_operator(
     assert (operator.asked, operator.more) == (asked, more)
     assert result.output == "It is asked for.\n"
     assert operator.followed is None
+
+
+@pytest.mark.parametrize(("command", "name"), [("resync", "db"), ("forget", "db_password")])
+def test_a_file_stands_for_its_secret_unless_it_is_to_be_forgotten(operator, command, name) -> None:
+    _run(command, "db_password")
+    assert operator.asked == (command, (name, ""))
 
 
 @pytest.mark.parametrize("command", WAITING)

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from bridge.decide.commands.selection import SecretSelection
+from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,
     Content,
@@ -19,6 +21,7 @@ from bridge.model.configuration.desired import (
     Rollout,
     Tree,
 )
+from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.documents import PathList
 from bridge.operate.requests import Operator
@@ -63,6 +66,7 @@ class Shop(Bench):
 
     def a_plan_is_made(self, world, plan):
         super().a_plan_is_made(world, plan)
+        self.world = world
         self.holds |= {hold.reason for hold in plan.holds if not hold.waits}
 
     def deploy(self, name, field):
@@ -88,8 +92,13 @@ class Shop(Bench):
     def tasks(self, name):
         return {task.id for task in self.look().tasks_by_service[self.services[name]]}
 
-    def exit_code(self, name):
-        return sync_exit_code(SecretSelection(self.desired, [name]).filter_plan(self.plan, 0.0))
+    def sync(self, name):
+        """Return the exit code of `sync NAME`; None while it waits."""
+        selection = SecretSelection(self.desired, [name])
+        if selection.unknown_names(self.plan, self.world):
+            return Exit.USAGE
+        plan = selection.filter_plan(self.plan, self.clock())
+        return sync_exit_code(plan) if plan.finished else None
 
     @property
     def condition(self):
@@ -196,3 +205,50 @@ def test_a_listed_file_whose_field_is_missing_comes_with_the_field():
     shop.patch(MAIL="new")
     assert shop.aliases()["shop_api_MAIL"] == "new"
     assert (shop.tasks("db"), shop.tasks("pay")) == before
+
+
+def test_sync_takes_an_alias_and_ends_once_that_exists(shop):
+    assert (shop.sync("shop_api_KEY"), shop.sync("shop_api_MAIL")) == (Exit.DONE, Exit.USAGE)
+    shop.vault.put("swarm/api", shop.fields | {"KEY": "key-2", "MAIL": "new"})
+    shop.restart()  # so the next cycle reads Vault
+    shop.cycle()
+    while shop.sync("shop_api_MAIL") is None:
+        shop.seconds_pass(1)
+    assert shop.sync("shop_api_MAIL") == Exit.DONE
+    assert shop.aliases()["shop_api_MAIL"] == "new"
+
+
+def test_sync_takes_the_alias_of_a_listed_file():
+    shop = Shop(listing("DB", "KEY"))
+    assert (shop.sync("shop_api_KEY"), shop.sync("shop_api_MAIL")) == (Exit.DONE, Exit.USAGE)
+    shop.patch(KEY="")
+    assert shop.sync("shop_api_KEY") == Exit.HELD
+
+
+def test_a_field_fails_sync_while_a_hand_made_secret_has_its_name(shop):
+    shop.swarm.create_secret("shop_api_MAIL", Concealed(b"theirs"), {})
+    shop.patch(MAIL="new")
+    assert shop.sync("shop_api_MAIL") == Exit.HELD
+    assert "shop_api_MAIL is not the bridge's alias" in shop.condition.message
+    assert shop.swarm.value(shop.look().secret_by_lower_name["shop_api_mail"].id) == "theirs"
+
+
+@pytest.mark.parametrize("paths", [5, pytest.param(500, marks=pytest.mark.acceptance)])
+def test_a_tree_makes_no_more_requests_at_rest_for_more_fields(paths):
+    def requests_at_rest(fields):
+        shop = Shop()
+        shop.desired = replace(shop.desired, trees=(replace(TREE, max_secrets=paths + 1),))
+        for number in range(paths):
+            shop.vault.put(f"swarm/p{number}", {f"F{n}": "x" for n in range(fields)})
+        shop.cycles_come_to_rest()
+        assert len(shop.aliases()) == 2 + paths * fields
+        vault, swarm = shop.vault, shop.swarm
+        calls = Mock(wraps=vault.metadata), Mock(wraps=vault.folders.documents)
+        vault.metadata, vault.folders.documents = calls  # a read of values asks the first too
+        before = len(swarm.asked) + len(swarm.writes)
+        shop.seconds_pass(60)
+        counts = sum(c.call_count for c in calls), len(swarm.asked) + len(swarm.writes) - before
+        assert counts[0]
+        return counts
+
+    assert requests_at_rest(10) == requests_at_rest(1)

@@ -107,6 +107,9 @@ class Folder(Bench):
                 return False
         return True
 
+    def explains(self, message):
+        return message.startswith((Reason.NAME_CLASH, Reason.ALIAS_UNMANAGED))
+
     def check(self):
         """Return the paths that are refused, after checking what `wait` and `sync` say of each."""
         self.cycles_come_to_rest()
@@ -124,12 +127,12 @@ class Folder(Bench):
                 continue
             refused.add(path)
             assert results == {WaitResult.HELD}, (path, verdicts)
-            assert all(v.message.startswith(("NameClash", "AliasUnmanaged")) for v in verdicts)
+            assert all(self.explains(verdict.message) for verdict in verdicts), verdicts
             selection = SecretSelection(self.desired, [self.secret_of(path).name])
             assert sync_exit_code(selection.filter_plan(plan, self.clock())), path
         assert bool(sync_exit_code(plan)) == bool(refused), plan.holds
         shown = {condition.reason for condition in plan.conditions}
-        assert not refused or shown & {Reason.NAME_CLASH, Reason.ALIAS_UNMANAGED}
+        assert not refused or any(map(self.explains, shown))
         return refused
 
 
@@ -153,6 +156,57 @@ def test_each_source_has_its_name_or_a_finding_that_wait_reports(seed):
             assert not refused & {*served, "db"}, "a later write has taken a secret's name"
             served = folder.live - refused
     folder.check()
+
+
+FIELD_TREE = replace(TREE, content=Content(format=Format.FILES, every_field=True))
+FIELD_PATHS = ("a", "a/b", "a_b", "a/b/c", "A/B_v1", "tls", "tls/key")
+FIELDS = ("b", "B", "c", "b_c", "b_v1", "b_v2", "c_v2", "key", "b c")
+
+
+class FolderOfFields(Folder):
+    """The folder with `files: all`. Each write adds a field to those that the path has."""
+
+    def __init__(self, chance):
+        self.chance, self.fields = chance, {"db": {"value"}}
+        super().__init__(("key",), kept_versions=chance.choice((1, 9)))
+        self.desired = replace(self.desired, trees=(FIELD_TREE,))
+
+    def secret_of(self, path):
+        name = TREE.name_of(path.removeprefix("swarm/"))
+        secret = self.entries_by_path.get(path) or FIELD_TREE.secret(name, KvPath("", "kv", path))
+        return secret.with_fields(self.fields[path])
+
+    def write(self, path):
+        self.fields.setdefault(path, set()).add(self.chance.choice(FIELDS))
+        super().write(path)
+
+    def explains(self, message):
+        return super().explains(message) or Reason.FORMAT_CANNOT_HOLD in message
+
+    def sources_by_alias(self):
+        aliases = self.look().alias_by_id.values()
+        return {a.name.lower(): self.swarm.value(a.id).rpartition(":")[0] for a in aliases}
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_no_docker_name_serves_two_fields(seed):
+    chance = random.Random(seed)
+    folder = FolderOfFields(chance)
+    paths = [f"swarm/{path}" for path in chance.sample(FIELD_PATHS, 4)]
+    sources = {}
+    for _ in range(6):
+        for path in chance.sample(paths, 2):  # both may be mirrored by one plan
+            folder.write(path)
+        if chance.random() < 0.2:
+            folder.restart()
+        assert not folder.check() & {"db", "tls"}
+        assert folder.sources_by_alias().items() >= sources.items()
+        sources = folder.sources_by_alias()
+        owners = {}
+        for version in folder.look().versions:
+            for file in version.files:
+                source = version.identity.source, file
+                assert owners.setdefault(f"{version.secret}_{file}".lower(), source) == source
 
 
 def test_a_file_does_not_get_the_name_of_an_earlier_version_of_another_file():
