@@ -120,7 +120,7 @@ def labels_naming_equal_secrets(
     )
     keepable = (pair for version in action.keepable for pair in action.files[version].items())
     kept = dict.fromkeys((*keepable, *action.kept))
-    unchanged = ",".join(stored.id for file, stored in kept if is_equal(stored, file))
+    unchanged = ",".join(old.id for file, old in kept if file in data and is_equal(old, file))
     alike = ",".join(_secret_ids_equal_except_newline(action, data, comparer))
     labels = {SAME_BYTES: identical_id, UNCHANGED: unchanged, SAME_BUT_FOR_NEWLINE: alike}
     return {label: ids for label, ids in labels.items() if ids}
