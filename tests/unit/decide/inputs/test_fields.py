@@ -242,13 +242,27 @@ def test_a_tree_makes_no_more_requests_at_rest_for_more_fields(paths):
             shop.vault.put(f"swarm/p{number}", {f"F{n}": "x" for n in range(fields)})
         shop.cycles_come_to_rest()
         assert len(shop.aliases()) == 2 + paths * fields
+        shop.restart()  # both counts then begin at the same point between two full reads
+        shop.seconds_pass(10)
         vault, swarm = shop.vault, shop.swarm
         calls = Mock(wraps=vault.metadata), Mock(wraps=vault.folders.documents)
         vault.metadata, vault.folders.documents = calls  # a read of values asks the first too
         before = len(swarm.asked) + len(swarm.writes)
-        shop.seconds_pass(60)
+        shop.seconds_pass(100)
         counts = sum(c.call_count for c in calls), len(swarm.asked) + len(swarm.writes) - before
-        assert counts[0]
+        assert all(counts)
         return counts
 
     assert requests_at_rest(10) == requests_at_rest(1)
+
+
+def test_a_service_keeps_a_field_that_is_gone_even_after_an_approval(shop):
+    before = shop.tasks("pay")
+    del shop.fields["KEY"]
+    shop.patch(DB="db-2")
+    assert shop.condition.reason == Reason.CONTENT_DAMAGED
+    Operator(shop.swarm, shop.desired, clock=shop.clock).approve("shop_api", "")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("db") == {"DB": "db-2"}
+    assert shop.tasks("pay") == before
+    assert shop.sync("shop_api") == Exit.HELD
