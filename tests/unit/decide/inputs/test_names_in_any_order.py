@@ -159,8 +159,8 @@ def test_each_source_has_its_name_or_a_finding_that_wait_reports(seed):
 
 
 FIELD_TREE = replace(TREE, content=Content(format=Format.FILES, every_field=True))
-FIELD_PATHS = ("a", "a/b", "a_b", "a/b/c", "A/B_v1", "tls", "tls/key")
-FIELDS = ("b", "B", "c", "b_c", "b_v1", "b_v2", "c_v2", "key", "b c")
+FIELD_PATHS = ("a_b", "a/b/c", "A/B_v1", "tls/key")
+FIELDS = ("b", "c", "C", "b_c", "B_c", "c_v2", "b_c_v1", "b c")
 
 
 class FolderOfFields(Folder):
@@ -180,8 +180,14 @@ class FolderOfFields(Folder):
         self.fields.setdefault(path, set()).add(self.chance.choice(FIELDS))
         super().write(path)
 
+    def drop_refused_fields(self, path):
+        versions = self.look().versions_of("default", self.secret_of(path).name)
+        own = (v.files for v in versions if v.identity.source.path == path)
+        self.fields[path] = set(next(own, ("x",)))
+        super().write(path)
+
     def explains(self, message):
-        return super().explains(message) or Reason.FORMAT_CANNOT_HOLD in message
+        return Reason.NAME_CLASH in message or Reason.FORMAT_CANNOT_HOLD in message
 
     def sources_by_alias(self):
         aliases = self.look().alias_by_id.values()
@@ -192,14 +198,17 @@ class FolderOfFields(Folder):
 def test_no_docker_name_serves_two_fields(seed):
     chance = random.Random(seed)
     folder = FolderOfFields(chance)
-    paths = [f"swarm/{path}" for path in chance.sample(FIELD_PATHS, 4)]
+    paths = [f"swarm/{path}" for path in ("a", "a/b", chance.choice(FIELD_PATHS))]
     sources = {}
     for _ in range(6):
         for path in chance.sample(paths, 2):  # both may be mirrored by one plan
             folder.write(path)
         if chance.random() < 0.2:
             folder.restart()
-        assert not folder.check() & {"db", "tls"}
+        refused = folder.check()
+        assert not refused & {"db", "tls"}
+        for path in refused:
+            folder.drop_refused_fields(path)
         assert folder.sources_by_alias().items() >= sources.items()
         sources = folder.sources_by_alias()
         owners = {}
