@@ -198,18 +198,20 @@ def test_a_week_after_moving_in(site):
     operators.move_in()
     operators.deploy_the_edited_file()
     _set_the_folder_up(site, team)
-    _write_a_new_secret(site, team, "m-1")
-    operators.stack["services"]["api"]["secrets"].append(TOKEN)
+    site.manager.edit("bridge.yaml", "files: all", "field: value")  # a folder of single values
+    site.sh(APPLY)
+    team.sh(f"vault kv put {FOLDER}/mail_token value=m-1 && vault-bridge wait {FOLDER}/mail_token")
+    operators.stack["services"]["api"]["secrets"].append("shop_mail_token")
     operators.stack["services"]["api"]["command"] = PICKY
-    operators.stack["secrets"][TOKEN] = {"external": True}
-    site.sh(f"vault-bridge sync {TOKEN}")
+    operators.stack["secrets"]["shop_mail_token"] = {"external": True}
+    site.sh("vault-bridge sync shop_mail_token")
     operators.deploy()
 
     path = "secret/shop/swarm/mail_token"
     (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
     rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
     assert re.search(r"before you revoke v1\b", team.sh(f"printf m-2 > new-key\n{rotate}"))
-    assert site.file(TOKEN) == "m-2"
+    assert site.file("shop_mail_token") == "m-2"
 
     failure = team.sh(f"printf typo > new-key\n{rotate}", 5)
     (team.folder / "fields.json").write_text('{"value": "m-4"}')
@@ -220,7 +222,7 @@ def test_a_week_after_moving_in(site):
     replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
     output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\n{replace}""")
     assert re.search(r"before you revoke v4\b", output)
-    assert site.file(TOKEN) == "m-5"
+    assert site.file("shop_mail_token") == "m-5"
 
     _mistype_a_new_secret(team)
     _share_a_folder_with_the_entries(site, team)
