@@ -77,7 +77,7 @@ def _command(lab: Lab, subject: Subject, *arguments: str) -> float:
 def _request(bridge: BridgeProcess, url: str) -> float:
     """Return the processor seconds that the bridge needs for a request."""
     before = cpu_seconds(bridge.process.pid)
-    with urlopen(url) as answer:  # noqa: S310 - the bridge, on loopback
+    with urlopen(url) as answer:
         answer.read()
     return cpu_seconds(bridge.process.pid) - before
 
@@ -117,14 +117,14 @@ def all_figures(sizes: Sequence[int], subject: Subject) -> Iterator[Figure]:
     former_size, former = 0, {}
     for size in sizes:
         seconds = measure(size, subject)
-        for name in former:
+        for name, control in former.items():
             yield Figure(
                 what=f"`{name}`, {size} secrets",
                 ours=seconds[name],
                 unit="CPU-s",
                 limit=1.2 * size / former_size,
                 control=f"with {former_size}",
-                theirs=former[name],
+                theirs=control,
             )
         former_size, former = size, seconds
 
