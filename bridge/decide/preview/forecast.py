@@ -76,11 +76,13 @@ def forecast_changes(
     """
     world, plan = _simulate_adoptions(desired, world, plan, memory, now)
     at_once = _without_rollout_limits(desired, len(world.swarm.services))
-    next_world = simulate_plan(desired.instance, world, plan, now)
     unlimited = _without_waves(at_once)
-    next_world, next_plan = _simulate_requests(unlimited, next_world, memory, now)
+    next_world, next_plan = world, plan
+    if plan.chains or plan.holds:  # otherwise a second decision would only repeat the first
+        next_world = simulate_plan(desired.instance, world, plan, now)
+        next_world, next_plan = _simulate_requests(unlimited, next_world, memory, now)
     followers: set[str] = set()
-    if desired.rollout.starts_with_one:
+    if desired.rollout.starts_with_one and _updated_service_ids(next_plan):
         followers = _services_waiting_for_first_service(
             unlimited, next_world, next_plan, memory, now
         )
