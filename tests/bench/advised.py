@@ -72,7 +72,6 @@ def _deploy(lab: Lab, names: Sequence[str], network: str) -> None:
             networks=[network],
             Healthcheck=HEALTH,
         )
-    for name in names:
         lab.swarm.wait_running(lab.name(name), REPLICAS)
     lab.service("client", replicas=1, networks=[network])
     lab.secret("db", {name: {"target": "db"} for name in names}, alias=True)
@@ -85,13 +84,14 @@ def _seconds_until_all_have_it(lab: Lab, names: Sequence[str], began: float) -> 
     return max(parse_seconds(task["Status"]["Timestamp"]) for task in tasks) - began
 
 
-def _exit_code_of_wait(lab: Lab) -> int:
-    return subprocess.run(
+def _wait(lab: Lab, expected: Exit) -> None:
+    result = subprocess.run(
         [sys.executable, "-m", "bridge", "wait", f"{lab.mount}/db", "--timeout", "1h"],
         env=lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token),
         check=False,
         capture_output=True,
-    ).returncode
+    )
+    assert result.returncode == expected, result
 
 
 def _wait_for_poll(lab: Lab, vault: Proxy) -> None:
@@ -117,7 +117,7 @@ def by_bridge(lab: Lab, names: Sequence[str], vault: Proxy, phase: float) -> flo
     lab.rotate("db")
     # Without `--vault`, the command would have the bridge read the path at once.
     estimate = lab.json("plan", "--vault", code=None)["estimated_seconds"]
-    assert _exit_code_of_wait(lab) == Exit.DONE
+    _wait(lab, Exit.DONE)
     mirrored = parse_seconds(bridge.lines("mirrored")[0]["timestamp"])
     confirmed = time.time() - mirrored
     assert bridge.stop() == 0
@@ -138,7 +138,7 @@ def with_a_typo(lab: Lab, names: Sequence[str]) -> str:
     bridge = lab.start()
     with running_client(lab, lab.swarm, names) as client:
         lab.vault.write(lab.mount, "db", password=TYPO)
-        assert _exit_code_of_wait(lab) == Exit.ROLL_FAILED
+        _wait(lab, Exit.ROLL_FAILED)
         time.sleep(_AFTERMATH)
         figures = Figures(**json.loads(client.communicate(timeout=30)[0]))
     assert bridge.stop() == 0
