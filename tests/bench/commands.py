@@ -1,6 +1,6 @@
 """Measures the processor time of what users call, with few secrets and with many.
 
-Each path has three fields. The secrets take one field, two files or all as JSON, in turn. Each
+Each path has three fields. The secrets take one field, all as files or all as JSON, in turn. Each
 service has ten of them and one that all share. Only the first service has a task.
 """
 
@@ -24,11 +24,7 @@ from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
 
 SIZES = (10, 100, 1000)
-_FORMS = (
-    {},
-    {"format": "json"},
-    {"files": {"user": {"field": "user"}, "pw": {"field": "password"}}},
-)
+_FORMS = ({}, {"format": "json"}, {"files": "all"})
 _TIMEOUT = 1800
 
 
@@ -46,7 +42,7 @@ def _set_up(lab: Lab, size: int, port: int) -> None:
         lab.service(service, replicas=int(service == services[0]))
     lab.settings(
         vault=vault_as_init_writes(lab) | {"max_rps": 1000},
-        rollout={"bake": "1s"},
+        rollout={"bake": "1s", "max_in_flight": "100%", "start_with_one": False},
         poll={},
         http={"listen": f"127.0.0.1:{port}"},
         audit={"file": str(lab.folder / "audit.jsonl")},
