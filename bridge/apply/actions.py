@@ -2,9 +2,9 @@
 
 Renewals come first. Rollouts, marks and removals follow. A cycle then mirrors new versions for at
 most 2 s, so services roll while the others are still being mirrored. While services wait for
-``max_in_flight``, it mirrors for only 0.25 s: a rollout takes several cycles, so long cycles would
-keep those services waiting longer. Issuing comes last, because it may wait for a database. No
-action begins after 10 s.
+``max_in_flight``, it mirrors for as little as 0.25 s: a rollout takes several cycles, so long
+cycles would keep those services waiting longer. Issuing comes last, because it may wait for a
+database. No action begins after 10 s.
 """
 
 from __future__ import annotations
@@ -177,6 +177,7 @@ class Applier:
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._batched_action_ids: set[int] = set()
+        self._applied_at = clock()
         self._mirror_seconds = MIRROR_SECONDS
         self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
@@ -234,6 +235,7 @@ class Applier:
             for outcome in self._run_plan(plan, stopping):
                 outcomes.append(outcome)
                 self._on_outcome(outcome)
+        self._applied_at = self._clock()
         return tuple(outcomes)
 
     def _run_plan(self, plan: Plan, stopping: Callable[[], bool]) -> Iterator[Outcome]:
@@ -247,7 +249,9 @@ class Applier:
         self._remover.discard_cached_swarm_read()
         self._batches, self._batched_action_ids = _rollout_records_by_secret(chains), set()
         has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
-        self._mirror_seconds = MIRROR_SECONDS_WHILE_QUEUED if has_queue else MIRROR_SECONDS
+        # Mirror for no less time than the decision took, or many versions would cost their square.
+        short = max(MIRROR_SECONDS_WHILE_QUEUED, self._clock() - self._applied_at)
+        self._mirror_seconds = min(short, MIRROR_SECONDS) if has_queue else MIRROR_SECONDS
         self._mirror_deadline = None
         for chain in sorted(chains, key=_execution_order_of):
             if self._clock() >= deadline:

@@ -177,8 +177,10 @@ def test_content_that_the_engine_refuses_is_not_tried_again(denied: bool) -> Non
         assert outcome.verdict.identity == identity(2)
 
 
-@pytest.mark.parametrize(("has_queue", "mirrored"), [(False, 4), (True, 1)])
-def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, mirrored) -> None:
+@pytest.mark.parametrize(
+    ("has_queue", "deciding", "mirrored"), [(False, 0, 4), (True, 0, 1), (True, 1, 2), (True, 9, 4)]
+)
+def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, deciding, mirrored):
     scene = _Scene(0)
 
     def read_slowly(_source, version):
@@ -208,5 +210,6 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, mirrore
     waiting = Hold(secret="db", service="api", reason=Reason.WAITING_FOR_TURN, message="")
     holds = (waiting,) if has_queue else ()
     plan = Plan(chains=tuple((each,) for each in creations), holds=holds, conditions=())
+    scene.clock.now += deciding
     applier.apply(plan, lambda: False)
     assert len(scene.fake.secrets()) == mirrored
