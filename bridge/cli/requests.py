@@ -26,7 +26,7 @@ from bridge.cli.shared import (
     print_json,
 )
 from bridge.errors import ConfigError, Exit
-from bridge.model.stored.requests import WaitUntil
+from bridge.model.wait_until import WaitUntil
 
 if TYPE_CHECKING:
     from bridge.config import Configuration

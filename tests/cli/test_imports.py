@@ -56,6 +56,10 @@ def test_help_and_wrong_usage_import_nothing_but_the_command_line(arguments: lis
     assert imported_by(*arguments) & (_SDKS | _READING | _WRITING) == set()
 
 
+def test_help_imports_nothing_that_reads_stored_data() -> None:
+    assert _modules_of("--help") & {"bridge.model.stored", "bridge.model.versions"} == set()
+
+
 def test_status_imports_no_sdk_of_vault_and_no_log(config: str) -> None:
     imported = imported_by("-c", config, "status", "--json")
     assert {"docker", "pydantic"} <= imported

@@ -12,7 +12,7 @@ from functools import partial
 import pytest
 
 from bridge.config import load
-from bridge.model.stored.requests import WaitUntil
+from bridge.model.wait_until import WaitUntil
 from bridge.operate.follow import RequestTimedOut, wait_for_request
 from bridge.servers.swarm import Swarm
 from tests.integration.windows import closed_window

@@ -366,13 +366,6 @@ def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
     return read_labels_with_prefix(labels, APPROVED, Approval.read)
 
 
-class WaitUntil(StrEnum):
-    """The stage of a rotation that a command waits for before it returns."""
-
-    ROLLED = "rolled"  # all rollouts have finished
-    ENDED = "ended"  # former credentials have also expired or been revoked
-
-
 @dataclass(frozen=True, slots=True)
 class RotationRequest:
     """A request to rotate a credential, made by writing to the Vault path ``lease.rotate_on``.
