@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
 from bridge.apply.contents import ContentComparer
 from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
@@ -56,31 +57,36 @@ class FieldComparer:
         # A version that failed or was overtaken has replaced nothing.
         others = [version for version in versions if version.identity != action.identity]
         worked = [v for v in others if v.counts_as_working and not v.is_quarantined_for_all]
-        former = next(iter(worked or others), None)
         dates, uncompared = self._dates(names, [*versions[:_MAX_VERSIONS_COMPARED], *worked[:1]])
-
-        replaced: dict[str, str] = {}
-        former_names = self._names_in(former) if former else set()
-        if former:
-            was_read = names.intersection(former.fields.dates if former.fields else former_names)
-            is_equal = self._compare(former, was_read)
-            for name in sorted(was_read):
-                date = self._date_in(former, name)
-                if is_equal.get(name, dates[name] == date):
-                    continue
-                replaced[name] = date
-                if dates[name] == date:  # as of two hand-made secrets from the same moment
-                    dates[name] = action.identity.created
-            uncompared |= replaced.keys() - is_equal.keys()
-        return FieldRecord(
+        record = FieldRecord(
             dates=dict(sorted(dates.items())),
             unread=tuple(sorted(self._values.keys() - names)),
             files=self._names_by_file if action.content.files else {},
-            former=former.as_replaced_version(action.identity) if former else None,
+            added=tuple(sorted(self._values)),
+            uncompared=tuple(sorted(uncompared)),
+        )
+        return self._with_changes_since((worked or others)[0], record) if others else record
+
+    def _with_changes_since(self, former: SecretVersion, record: FieldRecord) -> FieldRecord:
+        identity, former_names = self._action.identity, self._names_in(former)
+        dates, replaced = dict(record.dates), {}
+        was_read = dates.keys() & (former.fields.dates if former.fields else former_names)
+        is_equal = self._compare(former, was_read)
+        for name in sorted(was_read):
+            date = self._date_in(former, name)
+            if is_equal.get(name, dates[name] == date):
+                continue
+            replaced[name] = date
+            if dates[name] == date:  # as of two hand-made secrets from the same moment
+                dates[name] = identity.created
+        return replace(
+            record,
+            dates=dates,
+            former=former.as_replaced_version(identity),
             replaced=replaced,
             added=tuple(sorted(self._values.keys() - former_names)),
             removed=tuple(sorted(former_names - self._values.keys())),
-            uncompared=tuple(sorted(uncompared)),
+            uncompared=tuple(sorted({*record.uncompared, *(replaced.keys() - is_equal.keys())})),
         )
 
     def _dates(

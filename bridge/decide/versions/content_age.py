@@ -52,11 +52,7 @@ def content_dates_by_version(
     for version in sorted(
         versions, key=lambda v: (parse_nanoseconds(v.identity.created), v.remade)
     ):
-        files = {file: times[stored.id] for file, stored in version.files.items()}
-        version_dates = ContentDates.of(files, ageless or ())
-        version_dates = version_dates.with_oldest_field(version.fields, ageless or ())
-        if ageless is None and version.content_dates.oldest in files:
-            version_dates = replace(version.content_dates, files=files)
+        version_dates = _with_oldest_part(version, times, ageless)
         if _is_undated_repeat_of_pruned_version(version, times) and version_dates.is_older_than(
             version.identity.created
         ):
@@ -75,6 +71,16 @@ def content_dates_by_version(
                 newest_good or version_dates.created, version_dates.created, key=parse_nanoseconds
             )
     return dates
+
+
+def _with_oldest_part(
+    version: SecretVersion, times: Mapping[str, str], ageless: Collection[str] | None
+) -> ContentDates:
+    """Return a version's dates, given those of the Docker secrets by id."""
+    files = {file: times[stored.id] for file, stored in version.files.items()}
+    if ageless is None and version.content_dates.oldest in files:
+        return replace(version.content_dates, files=files)  # the label keeps the last choice
+    return ContentDates.of(files, ageless or ()).with_oldest_field(version.fields, ageless or ())
 
 
 def _version_ids_with_hand_made_value(versions: Sequence[SecretVersion]) -> set[str]:

@@ -51,19 +51,24 @@ def freed_fields(
         # Services are about to roll back. Revoking the previous value would lock them out.
         needed.update([version.id for version in older if not version.quarantined][:1])
 
-    freed = {}
-    for version in older:
-        replaced = replaced_fields(version, newest)
-        if replaced is None or version.id in needed or _is_version_in_use(version, newest, swarm):
-            continue
-        in_use = [f for f in replaced.fields if _is_value_in_use(f, version, newest, swarm)]
-        fields = tuple(name for name in replaced.fields if name not in in_use)
-        if not in_use:
-            freed[version.id] = replaced
-        elif fields and version.unused:
-            # A field that was freed stays so while the next rotation replaces another.
-            freed[version.id] = replace(replaced, fields=fields, pending=tuple(in_use))
-    return freed
+    replaced = ((v.id, _freed_fields_of(v, newest, swarm)) for v in older if v.id not in needed)
+    return {version_id: freed for version_id, freed in replaced if freed}
+
+
+def _freed_fields_of(
+    version: SecretVersion, newest: SecretVersion, swarm: SwarmView
+) -> FreedFields | None:
+    replaced = replaced_fields(version, newest)
+    if replaced is None or _is_version_in_use(version, newest, swarm):
+        return None
+    in_use = [name for name in replaced.fields if _is_value_in_use(name, version, newest, swarm)]
+    if not in_use:
+        return replaced
+    fields = tuple(name for name in replaced.fields if name not in in_use)
+    if fields and version.unused:
+        # A field that was freed stays so while the next rotation replaces another.
+        return replace(replaced, fields=fields, pending=tuple(in_use))
+    return None
 
 
 def version_ids_with_needed_value(

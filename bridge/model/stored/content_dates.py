@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import dataclass, replace
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.stored.field_record import FieldRecord
@@ -32,7 +32,6 @@ class ContentDates:
     files: Mapping[str, str]
     oldest: str = ""
     unchanged: bool = False
-    _: KW_ONLY
     field: str = ""
     field_created: str = ""
 

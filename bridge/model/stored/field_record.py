@@ -84,7 +84,9 @@ class FieldRecord:
 
     @classmethod
     def read(cls, text: str) -> FieldRecord | None:
-        """Parse a version's label ``fields``; return None if it is damaged."""
+        """Parse a version's label ``fields``; return None if it is empty or damaged."""
+        if not text:
+            return None
         try:
             label = json.loads(text)
             record = cls(

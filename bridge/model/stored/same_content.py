@@ -37,29 +37,36 @@ def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields
     This asks only the records of fields. ``version_ids_with_same_value`` also asks the labels that
     name equal Docker secrets, which versions without a record have too.
     """
+    names, freed = _fields_and_those_freed(former, newest)
+    if newest.fields is None or not names:
+        # Other bytes show another value only if both files are one and the same field.
+        shapes = {tuple(v.shape.split(":")[:2]) for v in (former, newest) if v.shape}
+        is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
+        return FreedFields(is_compared=is_one_field)
+    if not freed:
+        return None
+    return FreedFields(
+        fields=tuple(sorted(freed)),
+        kept=tuple(sorted(names - freed)),
+        is_compared=freed.isdisjoint(newest.fields.uncompared),
+    )
+
+
+def _fields_and_those_freed(
+    former: SecretVersion, newest: SecretVersion
+) -> tuple[set[str], set[str]]:
+    """Return the fields of ``former``, and those whose value is gone; none if no record tells."""
     old, new = former.fields, newest.fields
-    names: set[str] = set()
-    freed: set[str] = set()
     if new and old and not old.dates.keys().isdisjoint(new.dates):
-        names = set(old.dates)
         # A field that the configuration no longer reads is still in Vault, and may be in use.
-        in_vault = names.intersection(new.unread)
-        freed = {name for name in names - in_vault if old.dates[name] != new.dates.get(name)}
-    elif new and not old and new.former and new.former.id == former.id:
+        comparable = old.dates.keys() - new.unread
+        return set(old.dates), {f for f in comparable if old.dates[f] != new.dates.get(f)}
+    if new and not old and new.former and new.former.id == former.id:
         freed = set(new.replaced)
         if former.shape == newest.shape and not newest.shape.startswith(f"{Format.RAW}:"):
             freed.update(new.removed)
-        names = freed.union(new.unchanged)
-    if new and names:
-        kept = tuple(sorted(names - freed))
-        is_compared = freed.isdisjoint(new.uncompared)
-        result = FreedFields(fields=tuple(sorted(freed)), kept=kept, is_compared=is_compared)
-        return result if freed else None
-
-    # Other bytes show another value only if both files are one and the same field.
-    shapes = {tuple(v.shape.split(":")[:2]) for v in (former, newest) if v.shape}
-    is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
-    return FreedFields(is_compared=is_one_field)
+        return freed.union(new.unchanged), freed
+    return set(), set()
 
 
 def version_ids_with_same_value(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:

@@ -815,7 +815,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         else _EMPTY_SET,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
-        fields=FieldRecord.read(labels[FIELDS]) if FIELDS in labels else None,
+        fields=FieldRecord.read(labels.get(FIELDS, "")),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
         aliased=labels.get(ALIASED, ""),
