@@ -177,16 +177,19 @@ class Claims(Machine):
         if now - self._judged_at > LONGEST_PAUSE:
             self._false_since = {}
         self._judged_at = now
-        claimed = self.ledger.marked_unused.union(*map(self._listed_as_unused, plan.conditions))
-        false = (
-            f"v{write.number} of {write.path} is called unused, and {objection}"
-            for write in claimed
+        listed = set[Write]().union(*map(self._listed_as_unused, plan.conditions))
+        false = {
+            f"v{write.number} of {write.path} is called unused, and {objection}": write
+            for write in self.ledger.marked_unused | listed
             for objection in self._objections(write)
-        )
+        }
         self._false_since = {claim: self._false_since.get(claim, now) for claim in false}
         for claim, since in self._false_since.items():
             # One cycle withdraws the label, and the next one the condition.
             assert now - since <= 2, claim
+        if self.has_trouble:
+            # The engine may refuse this cycle's withdrawal of a label. A condition needs no write.
+            self._false_since = {c: at for c, at in self._false_since.items() if false[c] in listed}
 
     def _listed_as_unused(self, condition: Condition) -> set[Write]:
         own = (write for write in self.ledger.mirrored() if write.path == condition.name)
