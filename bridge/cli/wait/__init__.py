@@ -6,6 +6,7 @@ import os
 import re
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 
 import click
 
@@ -56,6 +57,13 @@ def _parse_version(
     help="`running`: all tasks have the version. `unused`: and none needs the former value.",
 )
 @click.option(
+    "--field",
+    "fields",
+    metavar="NAME",
+    multiple=True,
+    help="With `--until unused`, ask only whether this field was replaced; may be repeated.",
+)
+@click.option(
     "--timeout",
     cls=Duration,
     default="30m",
@@ -77,6 +85,7 @@ def wait(
     path: str,
     version: int | None,
     until: str,
+    fields: tuple[str, ...],
     timeout: float,
     prefixes: tuple[str, ...],
     instances: tuple[str, ...],
@@ -87,13 +96,16 @@ def wait(
     command finds them, and a short token is renewed if Vault allows it. For a database credential,
     name the path of its `lease.rotate_on`.
 
-    With `--until unused` it names each former version that no task needs, and says if the new one
-    is untested. Before you revoke one, pass the number that your write has printed as `--version`.
+    With `--until unused` it names the fields whose former values no task needs, and says if the new
+    ones are untested. The write must have replaced a value, and added no field, which may be a
+    misspelling. Before you revoke a value, pass the number that your write printed as `--version`.
 
-    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded or not finished in
-    time, nothing mirrors the path, or a former database user still has access. 4: Vault or a bridge
-    is unavailable, the status cannot be read, or the token has expired.
+    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded, no rotation or not
+    finished in time, nothing mirrors the path, or a former database user still has access. 4: Vault
+    or a bridge is unavailable, the status cannot be read, or the token has expired.
     """
+    if fields and until != "unused":
+        raise click.UsageError("--field asks about former values: add --until unused")
     from bridge.cli.wait.environment import open_vault_with_user_token
     from bridge.cli.wait.follow import (
         closing_lines,
@@ -111,7 +123,7 @@ def wait(
         reader = RotationStatusReader(
             vault, path, prefixes, instances, lambda line: say(line, err=True)
         )
-        goal = reader.goal(version, until_unused=until == "unused")
+        goal = replace(reader.goal(version, until_unused=until == "unused"), fields=fields)
         started = boot_clock()
         where = " and ".join(reader.prefixes)
         for warning in filter(

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.report.vault_status.documents import FreedValue, Outcome, SecretStatus
+from bridge.report.vault_status.documents import FieldChanges, FreedValue, Outcome, SecretStatus
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
+from bridge.report.vault_status.field_changes import (
+    changes_of_write,
+    join_with_and,
+    sentences_on_fields,
+)
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal, WaitResult, WaitVerdict
 from bridge.runtime.clock import boot_clock
 
@@ -48,7 +53,7 @@ def poll_until_final(
     deadline = clock() + timeout
     previous: dict[tuple[str, str], str] = {}
     since: dict[tuple[tuple[str, str], WaitResult], float] = {}
-    shown: dict[tuple[str, str], str] = {}
+    shown: dict[str, str] = {}
     hurry_until = -inf
     while True:
         try:
@@ -74,11 +79,12 @@ def poll_until_final(
             has_lasted = now - since[key, verdict.result] >= _FINAL_AFTER.get(verdict.result, inf)
             final[key] = verdict.result in _FINAL_AFTER and has_lasted and not ends_in_time
         is_decided = _is_wait_outcome_final(verdicts, final)
-        for key, verdict in verdicts.items():
+        for key, verdict in _most_telling_of_each_instance(verdicts).items():
             lasted = now - since[key, verdict.result]
             line = _progress_line(key, verdict, is_final=final[key])
-            if shown.get(key) != line and _should_show_verdict(verdict, lasted, is_last=is_decided):
-                shown[key] = line
+            is_new = shown.get(key[0]) != line
+            if is_new and _should_show_verdict(verdict, lasted, is_last=is_decided):
+                shown[key[0]] = line
                 show(line)
         if is_decided:
             return verdicts
@@ -95,14 +101,36 @@ def _should_show_verdict(verdict: WaitVerdict, lasted: float, *, is_last: bool) 
     return verdict.result != WaitResult.HELD or lasted >= _FINAL_AFTER[WaitResult.HELD]
 
 
+def _most_telling_of_each_instance(verdicts: Verdicts) -> Verdicts:
+    """Return one verdict for each instance: an unfinished one, if possible on a changed field."""
+
+    def importance(key: tuple[str, str]) -> tuple[bool, bool, int]:
+        code = EXIT_CODES[verdicts[key].result]
+        return code == Exit.DONE, not _changed_fields(verdicts[key]), -code
+
+    chosen: dict[str, tuple[str, str]] = {}
+    for key in sorted(verdicts, key=importance):
+        chosen.setdefault(key[0], key)
+    return {key: verdicts[key] for key in chosen.values()}
+
+
+def _changed_fields(verdict: WaitVerdict) -> tuple[str, ...]:
+    fields = verdict.outcome.fields if verdict.outcome else None
+    return fields.replaced if fields else ()
+
+
 def _progress_line(key: tuple[str, str], verdict: WaitVerdict, *, is_final: bool) -> str:
-    if verdict.at_first and not is_final:
-        verdict = replace(verdict, message=verdict.at_first)
-    return _verdict_line(key, verdict)
+    message = verdict.at_first if verdict.at_first and not is_final else verdict.message
+    fields = _changed_fields(verdict)
+    return _line(f"{_label(key)} ({', '.join(fields)})" if fields else _label(key), message)
 
 
-def _verdict_line(key: tuple[str, str], verdict: WaitVerdict) -> str:
-    return encode.line(": ".join(filter(None, ("/".join(key).strip("/"), verdict.message))))
+def _label(key: tuple[str, str]) -> str:
+    return "/".join(key).strip("/")
+
+
+def _line(label: str, message: str) -> str:
+    return encode.line(": ".join(filter(None, (label, message))))
 
 
 def _is_wait_outcome_final(verdicts: Verdicts, final: Mapping[tuple[str, str], bool]) -> bool:
@@ -132,7 +160,10 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         warning = f" {KEEP_FORMER_VALUE}." if keep_former else ""
         yield f"{subject} {outcome}.{warning}"
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
-        yield from (f"  {_verdict_line(key, verdict)}" for key, verdict in unfinished.items())
+        alike: dict[str, list[str]] = {}
+        for key, verdict in unfinished.items():
+            alike.setdefault(verdict.message, []).append(_label(key))
+        yield from (f"  {_line(', '.join(labels), message)}" for message, labels in alike.items())
         # A finished secret's step may be a revocation, which the others do not allow yet.
         lines = list(
             _advice_lines(unfinished, already_said=KEEP_FORMER_VALUE if keep_former else "")
@@ -155,15 +186,21 @@ def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str
 def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
     if goal.current and not goal.is_request:
         subject += f", written {_describe_write_time(goal, waited)},"
-    note = ""
-    if goal.until_unused:
-        note = f" {_revocation_note(goal, verdicts)}"
-    elif goal.current and not goal.is_request:
-        note = " Before you revoke a former value, wait with `--until unused`."
+    sentences = [f"{subject} has reached all tasks."]
     statuses = [verdict.status for verdict in verdicts.values() if verdict.status]
     if statuses and not any(s.services or s.running_version is not None for s in statuses):
-        note = f" No service uses it, so no task has tried it.{note}"
-    return f"{subject} has reached all tasks.{note}"
+        sentences.append("No service uses it, so no task has tried it.")
+    changes = _changes(goal, verdicts)
+    if goal.until_unused:
+        sentences += sentences_on_fields(changes, _revocation_note(goal, verdicts, changes))
+    elif goal.current and not goal.is_request:
+        sentences += sentences_on_fields(changes)
+        sentences.append("Before you revoke a former value, wait with `--until unused`.")
+    return " ".join(sentences)
+
+
+def _changes(goal: WaitGoal, verdicts: Verdicts) -> FieldChanges:
+    return changes_of_write(filter(None, (v.outcome for v in verdicts.values())), goal.fields)
 
 
 def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
@@ -184,12 +221,17 @@ def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Rotation:
-    """One secret in one instance whose former value may be revoked."""
+    """One secret in one instance whose former value may be revoked.
+
+    Attributes:
+        fields: The replaced fields that the user asks about; empty for a credential.
+    """
 
     instance: str
     secret: str
     outcome: Outcome
     status: SecretStatus
+    fields: tuple[str, ...]
 
     @property
     def is_requested_credential(self) -> bool:
@@ -210,29 +252,33 @@ class _Rotation:
     @property
     def freed(self) -> list[FreedValue]:
         """All its values that may be revoked; empty if they are not known."""
-        if not self.is_requested_credential:
-            return list(self.outcome.freed)
-        # A bare "v2" would mean the awaited path's version.
-        return [
-            replace(value, name=value.docker_secret) if value.name == f"v{value.version}" else value
-            for value in self.outcome.freed
-        ]
+        values = []
+        for value in self.outcome.freed:
+            fields = tuple(name for name in self.fields if name in (value.fields or self.fields))
+            # A bare "v2" would mean the awaited path's version.
+            is_ambiguous = self.is_requested_credential and value.name == f"v{value.version}"
+            name = value.docker_secret if is_ambiguous else value.name
+            if fields or not self.fields:
+                values.append(replace(value, name=name, fields=fields))
+        return values
 
 
-def _finished_rotations(verdicts: Verdicts) -> list[_Rotation]:
+def _finished_rotations(goal: WaitGoal, verdicts: Verdicts) -> list[_Rotation]:
     """Return the secrets whose former value may be revoked; none unless all secrets are done."""
-    if wait_exit_code(verdicts) != Exit.DONE:
-        return []
-    return [
-        _Rotation(instance, secret, verdict.outcome, verdict.status)
-        for (instance, secret), verdict in verdicts.items()
-        if verdict.outcome and verdict.status and verdict.state == "done"
-    ]
+    rotations = []
+    for (instance, secret), verdict in verdicts.items():
+        if verdict.outcome and verdict.status and verdict.state == "done":
+            fields = changes_of_write([verdict.outcome], goal.fields).replaced
+            if fields or not (verdict.outcome.fields or goal.fields):
+                rotations.append(
+                    _Rotation(instance, secret, verdict.outcome, verdict.status, fields)
+                )
+    return rotations if wait_exit_code(verdicts) == Exit.DONE else []
 
 
 def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
     """Return the document that ``wait --json`` prints."""
-    rotations = _finished_rotations(verdicts) if goal.until_unused else []
+    rotations = _finished_rotations(goal, verdicts) if goal.until_unused else []
     return {
         "path": goal.path,
         "version": goal.wanted.version,
@@ -241,7 +287,8 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
         "recent": goal.is_recent,
         "exit_code": wait_exit_code(verdicts),
         "may_revoke": sorted({name for each in rotations if (name := each.former_name)}),
-        "tested": _is_new_value_tested(verdicts),
+        "tested": _is_new_value_tested(goal, verdicts),
+        "fields": asdict(_changes(goal, verdicts)),
         "results": [
             {"instance": instance or None, "secret": secret or None}
             | {"result": verdict.result, "message": verdict.message, "to_do": verdict.to_do}
@@ -255,41 +302,12 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
     }
 
 
-def _is_new_value_tested(verdicts: Verdicts) -> bool:
+def _is_new_value_tested(goal: WaitGoal, verdicts: Verdicts) -> bool:
     """Return whether all secrets are done, and each new value that replaces one was tested."""
-    statuses = [rotation.status for rotation in _finished_rotations(verdicts)]
+    statuses = [rotation.status for rotation in _finished_rotations(goal, verdicts)]
     statuses = statuses or [verdict.status for verdict in verdicts.values() if verdict.status]
     is_done = bool(statuses) and wait_exit_code(verdicts) == Exit.DONE
     return is_done and all(status.tested for status in statuses)
-
-
-def _revocable_value_names(goal: WaitGoal, rotations: Sequence[_Rotation]) -> list[str]:
-    """Return each value that may be revoked once, although several secrets may have had it."""
-    docker_names: dict[str, list[str]] = {}
-    for rotation in rotations:
-        # Each instance counts its own credentials.
-        is_shared = sum(other.secret == rotation.secret for other in rotations) > 1
-        where = f" in {rotation.instance}" if is_shared and rotation.is_requested_credential else ""
-        if not rotation.freed:
-            unknown = f"the last one that worked before {goal.awaited_text}"
-            docker_names.setdefault((rotation.former_name or unknown) + where, [])
-        for value in rotation.freed:
-            if rotation.is_requested_credential or value.version is None:
-                docker_names.setdefault(value.name + where, [])
-                continue
-            known_as = docker_names.setdefault(f"v{value.version}", [])
-            if value.name != f"v{value.version}" and value.docker_secret not in known_as:
-                known_as.append(value.docker_secret)
-    # "Was", since an alias with the new value may have taken that name.
-    return [
-        f"{name} (was {_join_with_and(known_as)} in Docker)" if known_as else name
-        for name, known_as in docker_names.items()
-    ]
-
-
-def _join_with_and(names: Sequence[str]) -> str:
-    *others, last = map(encode.line, names)
-    return f"{', '.join(others)} and {last}" if others else last
 
 
 def _describe_write_time(goal: WaitGoal, waited: float) -> str:
@@ -301,44 +319,97 @@ def _describe_write_time(goal: WaitGoal, waited: float) -> str:
     )
 
 
-def _revocation_note(goal: WaitGoal, verdicts: Verdicts) -> str:
-    rotations = _finished_rotations(verdicts)
-    names = _revocable_value_names(goal, rotations)
+def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) -> str:
+    """Return the sentences that say which former values may be revoked."""
+    rotations = _finished_rotations(goal, verdicts)
     untried = _untried_former_note(goal, verdicts)
-    if untried and not names:
-        return untried
-    if not names:
-        return (
-            "It replaced no version that the bridge manages, so nothing may be revoked."
-            " If tasks had a hand-made secret before, that may have had the same value."
-        )
-    if goal.is_request or goal.current is None:
-        return _former_credential_note(names, verdicts)
-    values = _join_with_and(names)
-    if _is_new_value_tested(verdicts):
-        subject = "values are" if names[1:] else "value is"
-        note = f"The former {subject} no longer needed: {values} may be revoked."
+    if not rotations:
+        return untried or "No former value is known to have worked, so nothing may be revoked."
+    is_tested = _is_new_value_tested(goal, verdicts)
+    credentials = _former_credential_names(rotations)
+    versions = _former_versions(goal, rotations)
+    if not versions:
+        subject = "former credentials" if credentials[1:] else "former credential"
+        if credentials:
+            subject += f", {join_with_and(credentials)},"
+        if is_tested:
+            return f"The {subject} {'are' if credentials[1:] else 'is'} no longer needed."
+        return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
+
+    values = [version.phrase(changes) for version in versions]
+    text = join_with_and([*values, *credentials])
+    if not is_tested:
+        note = f"No task has the former value. {UNTESTED}: test it before you revoke {text}."
+    elif len(versions) == 1 and not credentials and versions[0].has_all_replaced_values(changes):
+        subject = "Their values" if changes.replaced[1:] else "Its value"
+        note = f"{subject} of {versions[0].name} may be revoked."
     else:
-        note = f"No task has the former value. {UNTESTED}: test it before you revoke {values}."
-    # A version that is named for one field may still have the present value of another.
-    outcomes = (
-        v.outcome for v in verdicts.values() if v.outcome and v.status and not v.status.rotate_on
-    )
-    if len({(outcome.state, outcome.former_version) for outcome in outcomes}) > 1:
-        note += " Revoke only the fields that have changed: others may still be in use."
+        note = f"Nothing needs the former values, so {text} may be revoked."
     return f"{note} {untried}".rstrip()
 
 
-def _former_credential_note(names: Sequence[str], verdicts: Verdicts) -> str:
-    subject, verb = "former credential", "is"
-    # Its Docker secret, which had its name, is usually removed with its lease.
-    if any(rotation.freed for rotation in _finished_rotations(verdicts)):
-        if names[1:]:
-            subject, verb = "former credentials", "are"
-        subject += f", {_join_with_and(names)},"
-    if _is_new_value_tested(verdicts):
-        return f"The {subject} {verb} no longer needed."
-    return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
+@dataclass(slots=True)
+class _FormerVersion:
+    """A version with values that may be revoked, which several secrets may have had.
+
+    Attributes:
+        key: Its number in Vault, or the words for it if no number stands for it.
+        docker_names: Its Docker secrets whose names do not end in that number.
+    """
+
+    key: int | str
+    fields: set[str] = field(default_factory=set)
+    docker_names: set[str] = field(default_factory=set)
+
+    @property
+    def name(self) -> str:
+        if isinstance(self.key, str):
+            return self.key
+        if not self.docker_names:
+            return f"version {self.key}"
+        # "Was", since an alias with the new value may have taken that name.
+        return f"version {self.key} (was {join_with_and(sorted(self.docker_names))} in Docker)"
+
+    def has_all_replaced_values(self, changes: FieldChanges) -> bool:
+        return self.fields == set(changes.replaced) and not changes.not_compared
+
+    def phrase(self, changes: FieldChanges) -> str:
+        """Return the words for those of its values that may be revoked."""
+        if not self.fields.isdisjoint(changes.not_compared):
+            return f"only what you have replaced of {self.name}"
+        if not self.has_all_replaced_values(changes):
+            return f"{join_with_and(sorted(self.fields))} of {self.name}"
+        if isinstance(self.key, str) and not changes.unchanged:
+            return self.name
+        return f"the {'values' if changes.replaced[1:] else 'value'} of {self.name}"
+
+
+def _former_versions(goal: WaitGoal, rotations: Sequence[_Rotation]) -> list[_FormerVersion]:
+    versions: dict[int | str, _FormerVersion] = {}
+    for rotation in (each for each in rotations if each.fields):
+        number = rotation.outcome.former_version
+        name = (
+            f"v{number}"
+            if number
+            else f"the last version that worked before v{goal.wanted.version}"
+        )
+        for value in rotation.freed or [FreedValue(name, "", number, rotation.fields)]:
+            key = value.version or value.name
+            version = versions.setdefault(key, _FormerVersion(key))
+            version.fields.update(value.fields)
+            if value.name != f"v{value.version}":
+                version.docker_names.add(value.docker_secret)
+    return list(versions.values())
+
+
+def _former_credential_names(rotations: Sequence[_Rotation]) -> list[str]:
+    names = []
+    for rotation in (each for each in rotations if not each.fields):
+        # Each instance counts its own credentials.
+        is_shared = sum(other.secret == rotation.secret for other in rotations) > 1
+        where = f" in {rotation.instance}" if is_shared else ""
+        names += [value.name + where for value in rotation.freed]
+    return names
 
 
 def _untried_former_note(goal: WaitGoal, verdicts: Verdicts) -> str:

@@ -16,6 +16,8 @@ from typing import Annotated, Any, Literal, TypeVar
 
 from pydantic import Field, TypeAdapter
 
+from bridge.model.configuration.desired import PATH_PLACEHOLDER
+
 HEARTBEAT = "bridge"
 INDEX = "index"
 SECRETS = "secrets/"
@@ -59,11 +61,31 @@ class FreedValue:
     Attributes:
         name: The text by which messages name the value, such as "the hand-made db_password".
         version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
+        fields: Its fields whose values may be revoked. If empty, they are the fields that the
+            rotation has replaced.
     """
 
     name: Annotated[str, Field(alias="name")]
     docker_secret: Annotated[str, Field(alias="docker_secret")]
     version: Annotated[int | None, Field(alias="version")]
+    fields: Annotated[tuple[str, ...], Field(alias="fields")] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FieldChanges:
+    """The names of the fields that a write to a KV path has changed. All are empty if unknown.
+
+    Attributes:
+        replaced, unchanged: Of the fields that a secret reads.
+        added, removed: Of all the path's fields, since no secret reads a misspelt one.
+        not_compared: Those in ``replaced`` whose former value could not be read.
+    """
+
+    replaced: tuple[str, ...] = ()
+    added: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
+    unchanged: tuple[str, ...] = ()
+    not_compared: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -73,6 +95,7 @@ class Outcome:
     Attributes:
         path: The secret's ``source``, or its ``rotate_on``.
         created: Vault's ``created_time`` of the version; empty for a generation of a role.
+        fields: The changes of a KV version; None for a credential that Vault issues.
         former_version: The number of the version whose value may be revoked; None unless the state
             is "done", or if the number is unknown or ambiguous.
         freed: All values that may be revoked; empty unless the state is "done", or if they are
@@ -84,6 +107,7 @@ class Outcome:
     version: int
     created: str
     state: OutcomeState = "rolling"
+    fields: FieldChanges | None = None
     former_version: int | None = None
     freed: tuple[FreedValue, ...] = ()
     untried: int | None = None
@@ -247,6 +271,12 @@ class SecretRow:
     vault_name: str | None = None
     running_name: str | None = None
     running_outside_vault: str | None = None
+
+    @property
+    def shown_name(self) -> str:
+        """The secret's name. A whole tree goes by its folder, since its name is only a pattern."""
+        is_tree = self.source and PATH_PLACEHOLDER in self.secret
+        return f"tree {self.source}" if is_tree else self.secret
 
 
 @dataclass(frozen=True, slots=True)

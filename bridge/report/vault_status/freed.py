@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from bridge.model.stored.replaced import ReplacedVersion
+from bridge.model.stored.same_content import replaced_fields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -46,12 +47,14 @@ def values_made_revocable_by(
 
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
-    freed = (
-        _as_revocable_value(
-            e, complete, outside_vault, is_name_reused=e.docker_name in names_in_use
-        )
-        for e in entries
-    )
+    freed = []
+    for entry in dict.fromkeys(entries):
+        version = swarm.version_by_id.get(entry.id)
+        is_name_reused = entry.docker_name in names_in_use
+        value = _as_revocable_value(entry, complete, outside_vault, is_name_reused=is_name_reused)
+        # If services had several versions, a field of one of them may have the present value.
+        replaced = replaced_fields(version, complete) if version else None
+        freed.append(replace(value, fields=replaced.fields) if replaced else value)
     return tuple(dict.fromkeys(freed))
 
 

@@ -126,7 +126,7 @@ def _table_cells(listing: InstanceListing, row: SecretRow, now: float) -> list[T
         state = "Overdue" if row.state == State.SYNCED else f"{row.state}, overdue"
     texts = (
         listing.name,
-        row.secret,
+        row.shown_name,
         row.source,
         " -> ".join(dict.fromkeys(versions)),
         rounded_duration_text(now - created) if created else "",
@@ -181,7 +181,7 @@ def _problem_lines(listing: InstanceListing) -> Iterator[str]:
         for row in listing.rows
         if _needs_action(row) or row.overdue is None or row_exit_code(row)
     )
-    alike = group_by_key(((_row_explanation(row), row.to_do), row.secret) for row in troubled)
+    alike = group_by_key(((_row_explanation(row), row.to_do), row.shown_name) for row in troubled)
     for (explanation, to_do), secrets in alike.items():
         names = [f"{listing.name}/{secret}" if secret else listing.name for secret in secrets]
         yield f"{abbreviated_list(names)}: {explanation}"

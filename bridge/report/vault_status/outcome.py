@@ -9,12 +9,14 @@ patches another field, its outcome is "unchanged", and version 2 stays "done".
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.model.reasons import Reason
+from bridge.model.stored.field_record import FieldRecord
 from bridge.model.text.times import parse_seconds
 from bridge.report.vault_status.documents import (
+    FieldChanges,
     FormerValueState,
     Outcome,
     OutcomeState,
@@ -26,11 +28,14 @@ _MAX_RECENT_WRITES = 10
 """The number of a path's latest versions that get an outcome. Vault keeps as many by default."""
 
 
-def outcomes_of_writes(status: SecretStatus, writes: Sequence[Version]) -> list[Outcome]:
+def outcomes_of_writes(
+    status: SecretStatus, writes: Sequence[Version], records: Mapping[int, FieldRecord]
+) -> list[Outcome]:
     """Return the outcomes of the versions of a secret's KV path, except the superseded ones.
 
     Args:
         writes: The versions that Vault has, oldest first.
+        records: The record of each mirrored version that has one, by its number in Vault.
     """
     current, since = status.seen, status.since
     outcomes = []
@@ -45,9 +50,16 @@ def outcomes_of_writes(status: SecretStatus, writes: Sequence[Version]) -> list[
         )
         delivered_by = (write, current) if has_current_value else (write,)
         is_complete = status.complete in delivered_by
-        outcome = Outcome(path=status.source, version=write.version, created=write.created)
+        former = _former_value_of(write, status)
+        fields = FieldChanges()
+        if has_current_value:
+            fields = _field_changes(write, status, records, former)
+        outcome = Outcome(
+            path=status.source, version=write.version, created=write.created, fields=fields
+        )
         if is_complete and has_current_value:
-            outcome = _once_all_tasks_have_it(outcome, status, _former_value_of(write, status))
+            outcome = _once_all_tasks_have_it(outcome, status, former)
+            outcome = _without_repeated_values(outcome, records.get(write.version), writes)
         elif not is_complete and any(version in status.failed for version in delivered_by):
             outcome = replace(outcome, state="failed")
         elif has_current_value:
@@ -60,17 +72,71 @@ def outcomes_of_writes(status: SecretStatus, writes: Sequence[Version]) -> list[
     return outcomes
 
 
+def _without_repeated_values(
+    outcome: Outcome, record: FieldRecord | None, writes: Sequence[Version]
+) -> Outcome:
+    """Return an outcome that names a freed value only by the last version that had it.
+
+    Say that v2 only adds a field, and v3 replaces the password. Then v1 and v2 had one password.
+    """
+    if not (record and record.replaced and outcome.former_version):
+        return outcome
+    first_written = max(map(parse_seconds, record.replaced.values()))
+    repeated = {
+        f"v{write.version}"
+        for write in writes
+        if write.version < outcome.former_version and parse_seconds(write.created) >= first_written
+    }
+    return replace(outcome, freed=tuple(v for v in outcome.freed if v.name not in repeated))
+
+
 def _former_value_of(write: Version, status: SecretStatus) -> FormerValueState:
     """Return the state of the value that a write replaced. The write has the current value."""
     is_current = write == status.seen
     if status.since is None or (is_current and status.former in ("in use", "none")):
         return status.former
-    # A repeat belongs to the rotation if it was mirrored before that was confirmed. Without
-    # services nothing confirms a rotation, so any later write would belong to it.
-    is_part_of_rotation = bool(status.services) and write.version <= (status.through or 0)
-    if write != status.since and not is_part_of_rotation:
+    if not _is_part_of_latest_rotation(write, status):
         return "unchanged"  # it may have missed the field, whose value is then still in use
     return "unused" if is_current and status.former == "unused" else status.before_since
+
+
+def _is_part_of_latest_rotation(write: Version, status: SecretStatus) -> bool:
+    """Return whether a write brought the current value, or repeated it before it was confirmed."""
+    # Without services nothing confirms a rotation, so any later write would count.
+    is_early_repeat = bool(status.services) and write.version <= (status.through or 0)
+    return status.since in (None, write) or is_early_repeat
+
+
+def _field_changes(
+    write: Version,
+    status: SecretStatus,
+    records: Mapping[int, FieldRecord],
+    former: FormerValueState,
+) -> FieldChanges:
+    """Return what a write with the current value did to the fields; nothing if that is unknown."""
+    is_rotation = _is_part_of_latest_rotation(write, status)
+    first = status.since.version if status.since and is_rotation else write.version
+    # Of two writes between two polls only the second is mirrored, and its record covers both.
+    last = min((number for number in records if number >= write.version), default=0)
+    covering = [records[number] for number in sorted(records) if first <= number <= last]
+    baseline = covering[0].former if covering else None
+    was_pruned = first not in records and baseline is not None and (baseline.number or 0) >= first
+    has_lost_record = is_rotation and was_pruned
+    if not covering or has_lost_record:
+        # The bytes differ. That shows a replaced value only if the secret reads named fields.
+        if former == "unchanged":
+            return FieldChanges(unchanged=status.fields)
+        if "unused" not in (former, status.before_since if is_rotation else None):
+            return FieldChanges()
+        return FieldChanges(status.fields, not_compared=status.fields if status.fields[1:] else ())
+
+    read, present = set(covering[-1].dates), {*covering[-1].dates, *covering[-1].unread}
+    added = {name for record in covering for name in record.added} & present
+    removed = {name for record in covering for name in record.removed} - present
+    replaced = set(covering[0].replaced) if is_rotation and former != "unchanged" else set()
+    not_compared = replaced.intersection(covering[0].uncompared)
+    groups = replaced, added, removed, read - replaced - added, not_compared
+    return FieldChanges(*(tuple(sorted(names)) for names in groups))
 
 
 def outcomes_of_credentials(status: SecretStatus, requests: Sequence[Version]) -> list[Outcome]:
@@ -118,6 +184,10 @@ def _once_all_tasks_have_it(
     """Return the outcome of a version that all tasks have, given the state of the former value."""
     # As when an alias has taken the name of a hand-made Docker secret.
     was_pruned = status.former == "none" and status.before_since == "unused" and status.services
+    fields = outcome.fields or FieldChanges()
+    has_same_values = (
+        former == "unused" and fields.unchanged and not (fields.replaced or fields.removed)
+    )
     state: OutcomeState
     if Reason.SHARED_USER in (status.reason, status.cause):
         state = "held"  # the password in use may not work
@@ -126,7 +196,7 @@ def _once_all_tasks_have_it(
         state = "retirement held" if is_held else "retiring"
     elif status.kept_users:
         state = "retirement held"
-    elif former == "unchanged":
+    elif former == "unchanged" or has_same_values:
         state = "unchanged"
     elif former == "unused" or was_pruned:
         state = "done"

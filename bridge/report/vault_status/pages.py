@@ -67,9 +67,11 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
 
 def row_for_unresolved_name(condition: Condition) -> SecretRow:
     """Return the row of a failing tree, or of a secret that a service names but nothing defines."""
+    source = condition.source
     steps = advice.VaultUserAdviser(condition).advice()
     return SecretRow(
         secret=condition.name,
+        source=f"{source.mount}/{source.place}" if source else "",
         state=condition.state,
         reason=condition.reason,
         overdue=False,

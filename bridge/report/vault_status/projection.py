@@ -9,6 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import filterfalse
 
 from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quarantine
 from bridge.decide.credentials.due import unanswered_rotation_request
@@ -440,14 +441,19 @@ class _SecretStatusBuilder:
             status = replace(status, cause=Reason.ALIAS_UNMANAGED)
             steps = reader.advice_from_steps((alias_removal_step(aliases),))
 
-        outcomes_of = outcomes_of_credentials if self.source.leased else outcomes_of_writes
+        if self.source.leased:
+            outcomes = outcomes_of_credentials(status, writes)
+        else:
+            in_vault = filterfalse(self.numbering.is_outside_vault, reversed(self.versions))
+            records = {v.identity.version: v.fields for v in in_vault if v.fields}
+            outcomes = outcomes_of_writes(status, writes, records)
         return replace(
             status,
             summary=summary,
             to_do=steps.to_do,
             next_step=steps.next_step,
             steps=steps.steps,
-            outcomes=tuple(outcomes_of(status, writes)),
+            outcomes=tuple(outcomes),
         )
 
     def _facts(
@@ -477,10 +483,14 @@ class _SecretStatusBuilder:
         )
         former = former_value_state(reached, versions, swarm)
         before_since = state_of_value_before_rotation(reached, versions, swarm)
+        since = current.since if current else None
+        is_first_of_content = since and latest and since.version == latest.version
+        record = reached.fields if reached else None
+        if former == "unchanged" and is_first_of_content and record and not record.replaced:
+            before_since = former  # other bytes with the same values, as after an added field
         freed: tuple[FreedValue, ...] = ()
         if reached and "unused" in (former, before_since):
             freed = values_made_revocable_by(reached, versions, swarm, outside)
-        since = current.since if current else None
         fields = fields_used(self.desired.content) if self.desired else None
         is_prechecked = bool(self.desired and self.desired.precheck) and not condition.unchecked
         return SecretStatus(

@@ -35,6 +35,11 @@ from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
     summary_with_message,
 )
+from bridge.report.vault_status.field_changes import (
+    changes_of_write,
+    sentences_on_fields,
+    steps_if_no_rotation,
+)
 from bridge.sources.kv.source import KvPrefix
 
 HEARTBEAT_LEEWAY = 15.0
@@ -146,6 +151,7 @@ class WaitGoal:
     Attributes:
         wanted: The awaited version; its ``created`` is empty for a generation of a role.
         current: Vault's current version; None for a role.
+        fields: The fields whose former values the user asks about; empty for the whole write.
         is_request: Whether the path holds no secret, and is only written to request a new
             credential (``lease.rotate_on``). Messages then leave out the path's version numbers,
             which readers would mistake for the credential's.
@@ -156,6 +162,7 @@ class WaitGoal:
     wanted: Version
     current: Version | None
     until_unused: bool = False
+    fields: tuple[str, ...] = field(default=(), kw_only=True)
     is_request: bool = field(default=False, kw_only=True)
     age: float | None = field(default=None, kw_only=True)
 
@@ -328,18 +335,16 @@ def _verdicts_by_secret(
     heartbeat: HeartbeatDocument,
     others: Sequence[InstanceDocuments],
 ) -> dict[str, WaitVerdict]:
-    # One field of a path may stay, such as a user name, as long as another one has changed.
-    statuses = (s for each in (instance, *others) for s in each.secrets.values() if s)
-    outcomes = [status.outcome_of(goal.path, goal.wanted) for status in statuses]
-    may_replace = any(not each or each.state not in ("unchanged", "first") for each in outcomes)
+    statuses = [status for each in (instance, *others) for status in each.secrets.values()]
+    objection = _why_write_is_no_rotation(goal, statuses) if goal.until_unused else None
     verdicts = {}
     for name, status in instance.secrets.items():
         if status is None or not heartbeat.confirms_up_to_date(SECRETS + name):
             verdicts[name] = outdated_document_verdict(heartbeat, SECRETS + name)
             continue
         verdict = _why_status_has_no_answer(goal, status) or _looked_up_verdict(goal, status)
-        if goal.until_unused and verdict.state == "unchanged" and not may_replace:
-            verdict = _unchanged_value_verdict(goal, status)
+        if objection and verdict.result == WaitResult.DONE:
+            verdict = replace(objection, outcome=verdict.outcome, status=status)
         if status.resumes and verdict.state in ("held", "retirement held"):
             verdict = replace(verdict, ends_in=parse_seconds(status.resumes) - instance.now)
         keep_former = not (status.lost or status.unrevoked or status.kept_users)
@@ -411,23 +416,35 @@ def _looked_up_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     return replace(verdict, outcome=outcome, status=status, is_imminent=is_imminent)
 
 
-def _unchanged_value_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
-    """Return the result of ``wait`` for a write that changed no value which tasks use.
+def _why_write_is_no_rotation(
+    goal: WaitGoal, statuses: Sequence[SecretStatus | None]
+) -> WaitVerdict | None:
+    """Return the result ``HELD`` if the write has replaced no value, or may have misspelt a field.
 
-    That happens if the user misspells the name of a field, for example.
+    The question is about all secrets of the path together, since a field such as a user name may
+    stay while another is replaced. It is open as long as any of them is unfinished.
     """
-    steps = ["revoke nothing: tasks still use the value that they had before this write"]
-    if not status.services:
-        steps = ["revoke nothing: the secret has the same value as before this write"]
-    if status.fields:
-        fields = " or ".join(f"`{name}`" for name in status.fields)
-        steps.append(f"to replace that value, change the field {fields}, which the bridge reads")
-    if status.since and status.before_since != "unchanged" and goal.path != status.rotate_on:
-        first = status.since.version
-        steps.append(
-            f"only for the older value that v{first} replaced, wait with --version {first}"
-        )
-    return WaitVerdict(WaitResult.HELD, status.summary, "; ".join(steps), steps=tuple(steps))
+    outcomes = []
+    for status in statuses:
+        outcome = _looked_up_verdict(goal, status).outcome if status else None
+        if outcome is None or _RESULTS[outcome.state][True] != WaitResult.DONE:
+            return None
+        outcomes.append(outcome)
+    changes = changes_of_write(outcomes)
+    steps = steps_if_no_rotation(outcomes, changes, goal.fields) if outcomes else []
+    if not steps:
+        return None
+    earlier = [
+        outcome.version
+        for status in filter(None, statuses)
+        for outcome in status.outcomes or ()
+        if outcome.state == "done" and outcome.fields and outcome.version < goal.wanted.version
+    ]
+    if earlier and not changes.replaced:
+        last = max(earlier)
+        steps.append(f"only for the older value that v{last} replaced, wait with --version {last}")
+    message = " ".join((f"v{goal.wanted.version} is delivered.", *sentences_on_fields(changes)))
+    return WaitVerdict(WaitResult.HELD, message, "; ".join(steps), steps=tuple(steps))
 
 
 def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdict:

@@ -79,7 +79,10 @@ def secret_summary(
         failure = f"{numbering.name_of(current)} failed{_where_it_failed(current, swarm)}"
         return f"{failure}; {'tasks still use it' if has_only_current else used}"
     if status.rollout != "held":
-        return _summary_without_hold(status, name, used, has_tasks=bool(in_use), issues=is_issuing)
+        former = _former_value_text(status, current)
+        return _summary_without_hold(
+            status, name, used, former, has_tasks=bool(in_use), issues=is_issuing
+        )
     why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
     if status.vault_version is None and not in_use:
         return f"it is not mirrored{why}"
@@ -100,20 +103,31 @@ def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
     return f"{where} and was rolled back" if is_rolled_back else where
 
 
+def _former_value_text(status: SecretStatus, current: SecretVersion | None) -> str:
+    record = current.fields if current else None
+    if status.former != "unused" or record is None:
+        return _FORMER[status.former]
+    if not record.replaced.keys().isdisjoint(record.uncompared):
+        return "; the former version is unused, but its values were not compared"
+    if record.unchanged and (names := [*record.replaced, *record.removed]):
+        return f"; only the former value of {abbreviated_list(names)} is unused"
+    return _FORMER["unused"]
+
+
 def _summary_without_hold(
-    status: SecretStatus, name: str, used: str, *, has_tasks: bool, issues: bool
+    status: SecretStatus, name: str, used: str, former: str, *, has_tasks: bool, issues: bool
 ) -> str:
     if status.reason == Reason.RELEASE_ROLLED_BACK:
-        former = _FORMER[status.former] if status.complete else ""
+        former = former if status.complete else ""
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
     if issues:
         return f"{used}; a new credential is about to be issued"
     if status.complete is None or status.state != State.SYNCED:
         return f"{name} is being rolled out"
     if has_tasks:
-        return used + _FORMER[status.former]
+        return used + former
     is_freed = status.former == "unused" and not status.services
-    return f"{name} is mirrored; no task uses it{_FORMER['unused'] if is_freed else ''}"
+    return f"{name} is mirrored; no task uses it{former if is_freed else ''}"
 
 
 def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> str:

@@ -1,0 +1,98 @@
+"""Says what one write did to the fields of a path, and whether that confirms a rotation.
+
+Several secrets in several swarms may each read some of the path's fields. The user has made one
+write, so ``wait`` joins their outcomes into one answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import astuple
+
+from bridge import encode
+from bridge.report.vault_status.documents import FieldChanges, Outcome
+
+_NOT_COMPARED = "not compared with the former version, which the bridge could not read"
+
+
+def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) -> FieldChanges:
+    """Return the changes that a write made in any of the secrets.
+
+    Args:
+        only: The fields that the user asks about; empty for all.
+    """
+    each = [outcome.fields for outcome in outcomes if outcome.fields]
+    replaced = {name for changes in each for name in changes.replaced}
+    unchanged = {name for changes in each for name in changes.unchanged} - replaced
+    # A field that a secret has read before is no misspelling. It is back after a `put` dropped it.
+    added = {name for changes in each for name in changes.added} - replaced - unchanged
+    removed = {name for changes in each for name in changes.removed}
+    not_compared = {name for changes in each for name in changes.not_compared}
+    groups = replaced, added, removed, unchanged, not_compared
+    return FieldChanges(*(tuple(sorted(names & set(only or names))) for names in groups))
+
+
+def steps_if_no_rotation(
+    outcomes: Sequence[Outcome], changes: FieldChanges, required: Collection[str]
+) -> list[str]:
+    """Return what to do about a write that all tasks have; empty if it confirms a rotation.
+
+    Args:
+        changes: The changes in all fields.
+        required: The fields that the write must have replaced. If there are none, it must have
+            replaced some value and added no field.
+    """
+    read = " or ".join(f"`{name}`" for name in (*changes.replaced, *changes.unchanged))
+    if missing := [name for name in required if name not in changes.replaced]:
+        step = f"revoke no value of {join_with_and(missing)}, which this write has not replaced"
+        return [step, f"check the name. The secrets read the field {read}"] if read else [step]
+    if required:
+        return []
+
+    if any(outcome.state == "done" and outcome.fields == FieldChanges() for outcome in outcomes):
+        return ["revoke only what you know that you replaced: the bridge has not recorded that"]
+    is_credential = any(each.fields is None and each.state != "unchanged" for each in outcomes)
+    is_rotation = bool(changes.replaced) or is_credential
+    if not is_rotation and all(outcome.state == "first" for outcome in outcomes) and not read:
+        return [
+            "revoke nothing: no secret had a value from this path before",
+            "if you meant to replace a value, check the spelling of the path",
+        ]
+    steps = [] if is_rotation else ["revoke nothing: the write has replaced no value"]
+    if changes.added:
+        steps.append(f"check the spelling of {join_with_and(changes.added)}")
+    if read and steps:
+        steps.append(f"to replace a value, patch the field {read}, and wait again")
+    if changes.added and changes.replaced:
+        flags = encode.shell(*(word for name in changes.replaced for word in ("--field", name)))
+        steps.append(f"if nothing is misspelt, wait again with `{flags}`")
+    return steps
+
+
+def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str]:
+    """Return sentences such as "A was replaced" and "B and C are unchanged".
+
+    Args:
+        revocation: The sentence on the former values, which follows those on the replaced fields.
+    """
+    replaced, added, removed, unchanged, not_compared = astuple(changes)
+    compared = [name for name in replaced if name not in not_compared]
+    sentences = (
+        _sentence(compared, "was replaced", "were replaced"),
+        _sentence(not_compared, f"was {_NOT_COMPARED}", f"were {_NOT_COMPARED}"),
+        revocation,
+        _sentence(added, "was added", "were added"),
+        _sentence(removed, "was removed", "were removed"),
+        _sentence(unchanged, "is unchanged", "are unchanged"),
+    )
+    return list(filter(None, sentences))
+
+
+def _sentence(names: Sequence[str], singular: str, plural: str) -> str:
+    return f"{join_with_and(names)} {plural if names[1:] else singular}." if names else ""
+
+
+def join_with_and(names: Sequence[str]) -> str:
+    """Return names for a sentence: "a, b and c"."""
+    *others, last = map(encode.line, names)
+    return f"{', '.join(others)} and {last}" if others else last
