@@ -49,7 +49,7 @@ def test_commands_that_need_only_vault_or_a_file_work(lab):
     first(lab)
     lab.rotate("key", "key")
     answer = on_a_laptop(lab, "wait", f"{lab.mount}/key", "--until", "unused")
-    assert "test it before you revoke v1" in answer
+    assert "test it before you revoke the value of version 1" in answer
     for command in (["list"], ["policy"], ["config", "show"]):
         assert lab.mount in on_a_laptop(lab, "-c", lab.config, *command)
 

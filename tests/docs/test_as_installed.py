@@ -36,7 +36,7 @@ def task_ids(installed):
 
 def test_the_readme_and_a_leaked_value(installed):
     (installed.manager.home / "new.json").write_text('{"password": "third"}')
-    assert "v2 may be revoked" in installed.sh(f"({leak_block('value: write')}) < new.json")
+    assert "version 2 may be revoked" in installed.sh(f"({leak_block('value: write')}) < new.json")
     installed.sh("leaked=2\n" + leak_block("value: destroy"))
     assert installed.file("db_password") == "third"
     assert installed.vault.get("secret/metadata/shop/db")["versions"]["2"]["destroyed"]
@@ -69,7 +69,7 @@ def test_rotate_from_vault(installed):
 
     installed.sh("printf k-2 > new-key")
     titles = "See what you have", "Rotate and retire the old value", "See the result"
-    assert "v1 may be revoked" in installed.follow(FROM_VAULT, *titles)
+    assert "version 1 may be revoked" in installed.follow(FROM_VAULT, *titles)
     assert installed.file("api_key") == "k-2"
     installed.sh(instead(script_of(FROM_VAULT, "Go back"), {"-version=2": "-version=1"}))
     assert installed.file("api_key") == "k-123"

@@ -137,7 +137,7 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
     assert "Do not revoke" in output
     assert "write a corrected value" in output
 
-    (named,) = re.findall(r"before you revoke v(\d+)", write(*valid, 0))
+    (named,) = re.findall(r"before you revoke the values? of version (\d+)", write(*valid, 0))
     clients.revoke_former()
     _run(lab, ("value: destroy",), path, leaked=named)
     versions = lab.vault.get(f"{lab.mount}/metadata/db")["versions"]
@@ -203,7 +203,7 @@ def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: 
     webhook, _ = write("webhook")
     assert files() == [[leaked], [webhook]]
     key, output = write("api_key")
-    (known,) = set(re.findall(r"before you revoke v(\d+)", output))
+    (known,) = set(re.findall(r"before you revoke the values? of version (\d+)", output))
     found = re.findall(r"version (\d+) has", _find(lab, field="api_key", known=known))
     assert found == ["1", "2", "3"]
     tasks = [lab.swarm.tasks(lab.name(service))[0]["ID"] for service in users.values()]

@@ -380,7 +380,9 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
 
         # A further try would be due once the task has stayed up, and no event says that none comes.
         time.sleep(RECOVERY_PERIOD)
-        assert "v1 may be revoked" in site.sh("vault-bridge wait secret/slow/key --until unused")
+        assert "version 1 may be revoked" in site.sh(
+            "vault-bridge wait secret/slow/key --until unused"
+        )
         site.sh("vault-bridge sync", 5)
         assert _reason(site, "db_password") == "RollFailed"
         _assert_that_nothing_new_is_confirmed(site)

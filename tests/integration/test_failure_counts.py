@@ -98,7 +98,7 @@ def test_a_doubt_that_arose_after_the_proof_ends_with_its_service(lab):
     lab.cli("sync")
     lab.cli("status")
     lab.start()
-    assert "test it before you revoke v1" in wait(lab, "--until", "unused")
+    assert "test it before you revoke the value of version 1" in wait(lab, "--until", "unused")
 
 
 def test_the_bridges_update_does_not_reset_the_count_of_exits(lab):

@@ -25,7 +25,7 @@ def enable(lab, audit):
     lab.token_file.write_text(token_for(lab, "bridge"))
     (lab.folder / ".vault-token").write_text(token_for(lab, "reader", "--reader"))
     token_for(lab, "requester", "--requester")
-    lab.vault.policy(lab.name("team"), f'path "{mount}/data/key" {{ capabilities = ["update"] }}')
+    lab.vault.policy(lab.name("team"), f'path "{mount}/data/key" {{ capabilities = ["patch"] }}')
     token = lab.vault.make_token(lab.name("requester"), lab.name("team"), no_default_policy=True)
     environ = lab.environ(PATH=tools(lab.folder), VAULT_ADDR=lab.vault.address, VAULT_TOKEN=token)
     names = {"secret/": f"{mount}/", "shop/api": "key", "default": instance}

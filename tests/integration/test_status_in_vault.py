@@ -25,7 +25,7 @@ from tests.support.swarm import SLEEP
 
 def follow_page(lab, title, replacements):
     """Run a section with a token for all of the mount, and the reader's policy."""
-    may = '["create", "read", "update", "list"]'
+    may = '["create", "read", "update", "patch", "list"]'
     lab.vault.policy(lab.name("team"), f'path "{lab.mount}/*" {{ capabilities = {may} }}')
     token = lab.vault.make_token(lab.name("team"), lab.name("reader"))
     environ = lab.environ(PATH=tools(lab.folder), VAULT_ADDR=lab.vault.address, VAULT_TOKEN=token)

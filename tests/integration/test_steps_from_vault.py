@@ -32,7 +32,7 @@ def test_a_value_in_kv(lab):
     with_status(lab)
     lab.start().wait_for("good")
     eventually(lambda: row(lab).get("state") == "Synced")
-    assert "nothing may be revoked" in wait(lab, "db")
+    assert "revoke nothing" in wait(lab, "db", code=3)
 
     as_user(lab, f"vault kv put -field=version {lab.mount}/db password=second")
     output = wait(lab, "db", "--version 2", code=3)
@@ -45,7 +45,9 @@ def test_a_value_in_kv(lab):
     assert json.loads(wait(lab, "db", "--json 2>/dev/null"))["may_revoke"] == ["v1"]
 
     as_user(lab, f"vault kv patch {lab.mount}/db pasword=third")
-    assert "the field `password`" in wait(lab, "db", "--version 4", code=3)
+    output = wait(lab, "db", "--version 4", code=3)
+    assert "pasword was added" in output
+    assert "the field `password`" in output
 
 
 def test_a_leaked_user_that_owns_a_table(lab, postgres, database):

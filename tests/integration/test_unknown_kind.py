@@ -67,7 +67,7 @@ def test_a_server_that_was_stopped_after_a_long_life_has_an_ordinary_rotation(la
     stop_container(lab)
     lab.cli("status")
     lab.rotate("key")
-    assert "test it before you revoke v1" in wait(lab, "--until", "unused")
+    assert "test it before you revoke the value of version 1" in wait(lab, "--until", "unused")
 
 
 def test_a_server_that_was_stopped_once_is_rolled_back_from_a_typo(lab):

@@ -19,12 +19,12 @@ def test_only_a_health_check_frees_the_former_value(lab):
     first(lab)
     lab.rotate("key", "key")
     output = wait(lab, *_UNUSED)
-    assert "test it before you revoke v1" in output
+    assert "test it before you revoke the value of version 1" in output
     assert "may be revoked" not in output
     assert _tested(lab) is False
 
     check = ("--health-cmd=test -s /run/secrets/key", "--health-interval=1s")
     docker(lab.swarm, "service", "update", "--quiet", "--no-resolve-image", *check, lab.name("api"))
     lab.rotate("key", "key")
-    assert "v2 may be revoked" in wait(lab, *_UNUSED)
+    assert "version 2 may be revoked" in wait(lab, *_UNUSED)
     assert _tested(lab) is True

@@ -44,7 +44,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     assert f"{forgotten} and v1 are in use" in held
     assert current not in held
     for output in (page, table, held, lab.cli("status", lab.name("key"), code=3)):
-        assert not re.findall(r"\bv0\b|set aside|failed on|may be revoked|you revoke v", output)
+        assert not re.findall(r"\bv0\b|set aside|failed on|may be revoked|you revoke the", output)
 
     as_reader = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": ""}
     lab.rotate("key")
@@ -52,7 +52,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     (new,) = lab.swarm.references(lab.name("pay")).values()
     assert new not in done
     assert done.count(current) == 1
-    assert f"you revoke v1 (was {current} in Docker) and the hand-made {forgotten}." in done
+    assert f"of version 1 (was {current} in Docker) and the hand-made {forgotten}." in done
     listed = lab.cli("list", "--status", f"{lab.mount}/bridge-status", **as_reader)
     assert re.search(r" v2 .* Synced", listed)
     output = wait(lab, "--until", "unused", "--json")

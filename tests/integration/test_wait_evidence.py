@@ -12,7 +12,7 @@ import pytest
 from requests import HTTPError
 
 from tests.integration.pki_engine import FILES, pki, pki_section  # noqa: F401 - a fixture
-from tests.integration.vault_status import enable, first, stored, wait
+from tests.integration.vault_status import enable, first, start, stored, wait
 from tests.support.lab import Lab
 from tests.support.leases import ROTATE_ON_PATH
 from tests.support.processes import eventually
@@ -128,8 +128,10 @@ def test_a_trigger_finds_a_credential_that_was_revoked(lab, leased_database, sta
 
 
 def test_a_patch_of_another_field_belongs_to_an_unconfirmed_rotation(lab):
-    first(lab)
-    value = lab.rotate("key", "key")
+    lab.rotate("key", "key", owner="you")
+    start(lab, lab.mount)
+    wait(lab, "--instance", lab.name("bridge"))
+    value = lab.rotate("key", "key", owner="you")
     lab.vault.write(lab.mount, "key", key=value, owner="me")
     wait(lab, *UNUSED, "--version", "2")
     assert "revoke only the value from before v2" in wait(lab, *UNUSED)
@@ -144,7 +146,9 @@ def test_a_write_that_missed_its_field_after_a_rotation_is_not_confirmed(lab):
     assert lab.swarm.read(lab.name("api"), "key") == [leaked]
     assert "the field `key`" in output
     assert "--version 2" in output
-    assert "test it before you revoke v1" in wait(lab, *UNUSED, "--version", "2")
+    assert "test it before you revoke the value of version 1" in wait(
+        lab, *UNUSED, "--version", "2"
+    )
 
 
 @pytest.mark.delivery

@@ -53,8 +53,10 @@ def test_hand_made_fields_are_retired_one_by_one(skips, alias):
     del application.fields["unmirrored"]
 
     for field in ("f0", "f1", "f2"):
-        assert "only the fields" in rotate_and_retire(application, **{field: f"new-{field}"})
-    assert "only the fields" not in rotate_and_retire(application, f0="a", f1="b", f2="c")
+        text = rotate_and_retire(application, **{field: f"new-{field}"})
+        assert f"{field} was replaced." in text
+        assert "are unchanged" in text
+    assert "unchanged" not in rotate_and_retire(application, f0="a", f1="b", f2="c")
 
 
 def test_the_first_patch_replaces_a_hand_made_alias():

@@ -108,7 +108,7 @@ def test_a_number_that_a_restored_vault_has_given_to_another_value_is_not_offere
     paths = {PATH: replace(restored, versions=versions)}
     may_revoke, text = ending(status_of(replace(world, vault=replace(world.vault, paths=paths))))
     assert "v2" not in may_revoke
-    assert "you revoke db_v2 (its number no longer applies in Vault) and v1." in text
+    assert "db_v2 (its number no longer applies in Vault) and the value of version 1." in text
 
 
 def verdicts_with_a_credential(*instances, labels=None):
@@ -132,7 +132,7 @@ def test_a_credentials_number_is_not_taken_for_a_version_of_the_path():
     goal, verdicts = verdicts_with_a_credential("x")
     assert may_revoke_of(verdicts) == ["db_v2", "v1"]
     assert verdicts["x", "db"].message.startswith("db_v3 is in use")
-    assert next(closing_lines(goal, verdicts)).endswith("you revoke v1 and db_v2.")
+    assert next(closing_lines(goal, verdicts)).endswith("of version 1 and db_v2.")
 
 
 def test_each_instance_counts_its_own_credentials():
@@ -174,8 +174,8 @@ def test_the_value_of_a_removed_service_is_named_after_a_rotation(has_alias):
     stack.rotate("p3")
     may_revoke, text = closing_text(stack)
     assert may_revoke == ["v2"]
-    assert "no task has tried it. No task has the former value." in text
-    assert "test it before you revoke v2." in text
+    assert "no task has tried it. password was replaced. No task has the former value." in text
+    assert "test it before you revoke the value of version 2." in text
 
     stack.rotate("p4")
     may_revoke, text = closing_text(stack)

@@ -289,7 +289,8 @@ def test_an_unlisted_service_on_a_hand_made_version_is_not_overlooked(listed, na
     desired = desired_of(secrets=[replace(wanted("db", *listed), adopt_names=("old.7",))])
     services = [service_of("forgotten", name), *[API] * len(listed)]
     world = world_of(document(2), [unmanaged_secret(name), secret_of(2, labels=BAKED)], services)
-    assert results(world, desired=desired) == (result, result)
+    # A first version is no rotation.
+    assert results(world, desired=desired) == (result, "held")
 
 
 def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
@@ -369,7 +370,7 @@ def test_a_secret_without_services_makes_no_later_write_a_rotation():
     }
     status = status_of(swarm(RETIRED, BAKED, BAKED | since, BAKED | since, on=4))
     status = replace(status, services=(), former="none")
-    (outcome,) = outcomes_of_writes(status, [Version(3, created(3))])
+    (outcome,) = outcomes_of_writes(status, [Version(3, created(3))], {})
     assert outcome.state == "unchanged"
 
 

@@ -137,7 +137,7 @@ ADOPTED = secret_of(1, docker_name="db_v8", labels=RETIRED)
 
 def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
     status = rotated(ADOPTED, secret_of(0, docker_name="db_v7", labels=RETIRED))
-    assert f"you revoke v1 (was db_v8 in Docker) and {FORGOTTEN}." in last_line(status)
+    assert f"of version 1 (was db_v8 in Docker) and {FORGOTTEN}." in last_line(status)
 
 
 def test_a_number_that_vault_has_reused_is_not_offered():

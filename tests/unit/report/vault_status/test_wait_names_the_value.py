@@ -65,20 +65,25 @@ ROTATED = {CONTENT_ORIGIN: ContentOrigin(3, created(3), rotated=True).write()}
 @pytest.mark.parametrize(
     ("world", "number", "freed"),
     [
-        (swarm(BAKED, on=1), 1, []),
-        (only(secret_of(3, labels=BAKED), current=3), 3, []),
         (swarm(RETIRED, BAKED), 2, ["v1"]),
         (swarm(RETIRED, FAILED | {UNUSED: PATH_CREATED}, BAKED, on=3), 3, ["v1"]),
         (swarm(RETIRED, RETIRED, BAKED | {SAME_BYTES: "id-db_v1"}, on=3), 3, ["v2"]),
     ],
-    ids=["first", "first mirrored", "rotation", "after a failure", "kv rollback"],
+    ids=["rotation", "after a failure", "kv rollback"],
 )
 def test_the_former_version_is_named_if_there_is_one(world, number, freed):
     values, (line,) = waited(world, number)
     assert values == freed
     assert f"v{number} of {PATH}, written 5s ago" in line
-    assert ("nothing may be revoked" in line) == (not freed)
-    assert ("test it before you revoke" in line) == bool(freed)
+    assert "test it before you revoke" in line
+
+
+@pytest.mark.parametrize("number", [1, 3])
+def test_a_first_version_is_no_rotation(number):
+    status = status_of(only(secret_of(number, labels=BAKED), current=number))
+    verdict = verdict_of(status, status.seen, status.seen)
+    assert verdict.result == WaitResult.HELD
+    assert "revoke nothing" in verdict.to_do
 
 
 def test_a_number_from_before_the_path_was_deleted_is_not_named():
@@ -92,15 +97,15 @@ def test_a_number_from_before_the_path_was_deleted_is_not_named():
 def test_a_value_without_a_name_is_described_only_in_the_text():
     may_revoke, (line,) = waited(only(secret_of(3, labels=BAKED | ROTATED), current=3), 3)
     assert may_revoke == []
-    assert "before you revoke the last one that worked before v3" in line
+    assert "before you revoke the last version that worked before v3" in line
 
 
 def test_a_former_credential_without_a_known_name_gets_no_description():
-    version = Version(3, created(3))
-    world = only(secret_of(3, labels=BAKED | ROTATED), current=3)
-    verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
-    goal = WaitGoal(str(PATH), version, version, True, is_request=True, age=5.0)
-    (line,) = closing_lines(goal, verdicts)
+    world = leased_world([generation_secret(3)], [service_of("api", "db_v3")])
+    status = status_of(world, desired_of(secrets=[leased("api")]))
+    instance = instance_of(index=Index({status.source: ("db",)}, (), {}), secrets={"db": status})
+    goal = WaitGoal(status.source, Version(3, ""), None, True)
+    (line,) = closing_lines(goal, {("x", "db"): wait_verdicts(goal, instance)["db"]})
     assert "No task has the former credential. The new one is untested" in line
 
 
@@ -118,7 +123,7 @@ def test_a_write_that_is_not_recent_is_said_first():
     assert "3d ago" in first
     assert "the value of v2 must stay valid" in first
     assert "revoke" not in first
-    assert "before you revoke v1" in second
+    assert "before you revoke the value of version 1" in second
 
 
 @pytest.mark.parametrize(
@@ -176,15 +181,3 @@ def test_the_engines_clock_does_not_decide_on_a_static_roles_request(engine_ahea
     world = static.world(ages, replace(password, created=NOW - 300 + engine_ahead), on="db_v1")
     requests = requested_at(NOW - 600, *[NOW - 100] * written_since)
     assert len(issued(world, requests)) == written_since
-
-
-def test_a_field_that_stays_is_not_freed_with_the_others():
-    second = Version(2, created(2))
-    rotated = status_of(swarm(RETIRED, BAKED))
-    kept = status_of(swarm(BAKED, BAKED | {SAME_BYTES: "id-db_v1"}))
-    verdicts = {
-        ("x", name): verdict_of(status, second, second, rotated)
-        for name, status in (("password", rotated), ("user", kept))
-    }
-    (line,) = closing_lines(WaitGoal(str(PATH), second, second, True), verdicts)
-    assert "only the fields that have changed" in line
