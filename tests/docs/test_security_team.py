@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
 FROM_VAULT = "docs/how-to/rotate-from-vault.md"
 STORED = "docs/how-to/rotate-without-leases.md"
 LEAK = (leak_page.PAGE, "A value in KV")
-ROTATE = (FROM_VAULT, "Rotate and retire the old value", "kv put")
+ROTATE = (FROM_VAULT, "Rotate and retire the old value", "kv patch")
 SET_UP, WRITE, NAME = (
     "Set a folder up once",
     "Write a secret to the folder",
@@ -210,18 +210,20 @@ def test_a_week_after_moving_in(site):
     path = "secret/shop/swarm/mail_token"
     (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
     rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
-    assert re.search(r"before you revoke v1\b", team.sh(f"printf m-2 > new-key\n{rotate}"))
+    assert re.search(
+        r"before you revoke the value of version 1\b", team.sh(f"printf m-2 > new-key\n{rotate}")
+    )
     assert site.file("shop_mail_token") == "m-2"
 
     failure = team.sh(f"printf typo > new-key\n{rotate}", 5)
     (team.folder / "fields.json").write_text('{"value": "m-4"}')
     team.take_advice(failure, "@fields.json")
     output = team.sh(f"vault-bridge wait {path} --version 4 --until unused")
-    assert re.search(r"before you revoke v2\b", output)
+    assert re.search(r"before you revoke the value of version 2\b", output)
 
     replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
     output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\n{replace}""")
-    assert re.search(r"before you revoke v4\b", output)
+    assert re.search(r"before you revoke the value of version 4\b", output)
     assert site.file("shop_mail_token") == "m-5"
 
     _mistype_a_new_secret(team)
