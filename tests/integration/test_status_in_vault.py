@@ -81,7 +81,7 @@ def test_documented_commands_work_on_a_recreated_path(lab):
     assert "v3 failed on" in follow_page(lab, "See the result", names)
     follow_page(lab, "Go back", {"shop/api": "key"})
     assert lab.swarm.read(lab.name("api"), "key") == [value]
-    assert "did not change the value" in wait(lab, "--until", "unused", code=3)
+    assert "key is unchanged" in wait(lab, "--until", "unused", code=3)
 
 
 @pytest.mark.acceptance
