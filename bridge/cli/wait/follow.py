@@ -51,39 +51,28 @@ def poll_until_final(
 ) -> Verdicts:
     """Show each change; return the verdicts at a failure, when all are final, or at the timeout."""
     deadline = clock() + timeout
-    previous: dict[tuple[str, str], str] = {}
+    previous: Verdicts = {}
     since: dict[tuple[tuple[str, str], WaitResult], float] = {}
     shown: dict[str, str] = {}
     hurry_until = -inf
     while True:
-        try:
-            verdicts, pause = poll(), 0.0
-        except VaultUnreachable as error:
-            verdicts = {("", ""): WaitVerdict(WaitResult.AWAY, error.message)}
-            pause = max(PERIOD, error.retry_after)
-        if any(v.is_imminent and previous.get(key) != v.message for key, v in verdicts.items()):
+        verdicts, pause = _poll_once(poll)
+        if _has_new_verdict_about_to_change(verdicts, previous):
             hurry_until = clock() + SHORT_FOR
-        previous = {key: verdict.message for key, verdict in verdicts.items()}
-        now = clock()
+        previous, now = verdicts, clock()
         if outlasts_rollouts and any(verdict.is_advancing for verdict in verdicts.values()):
             deadline = now + timeout
-        pause = pause or (SHORT_PERIOD if now < hurry_until else PERIOD)
         since = {
             (key, verdict.result): since.get((key, verdict.result), now - verdict.lasted)
             for key, verdict in verdicts.items()
         }
-        final = {}
-        for key, verdict in verdicts.items():
-            # A hold that ends in time, as when a window opens, is waited for.
-            ends_in_time = verdict.ends_in is not None and verdict.ends_in < deadline - now
-            has_lasted = now - since[key, verdict.result] >= _FINAL_AFTER.get(verdict.result, inf)
-            final[key] = verdict.result in _FINAL_AFTER and has_lasted and not ends_in_time
+        lasted = {key: now - since[key, verdict.result] for key, verdict in verdicts.items()}
+        final = {key: _is_final(v, lasted[key], deadline - now) for key, v in verdicts.items()}
         is_decided = _is_wait_outcome_final(verdicts, final)
         for key, verdict in _most_telling_of_each_instance(verdicts).items():
-            lasted = now - since[key, verdict.result]
             line = _progress_line(key, verdict, is_final=final[key])
-            is_new = shown.get(key[0]) != line
-            if is_new and _should_show_verdict(verdict, lasted, is_last=is_decided):
+            is_due = _should_show_verdict(verdict, lasted[key], is_last=is_decided)
+            if is_due and shown.get(key[0]) != line:
                 shown[key[0]] = line
                 show(line)
         if is_decided:
@@ -91,7 +80,33 @@ def poll_until_final(
         if now >= deadline:
             show(f"Timed out after {duration_text(timeout)}")
             return verdicts
-        sleep(min(pause, deadline - now))
+        usual_pause = SHORT_PERIOD if now < hurry_until else PERIOD
+        sleep(min(max(pause, usual_pause), deadline - now))
+
+
+def _poll_once(poll: Callable[[], Verdicts]) -> tuple[Verdicts, float]:
+    """Return the verdicts, and the seconds for which an unreachable Vault must be left alone."""
+    try:
+        return poll(), 0.0
+    except VaultUnreachable as error:
+        away = WaitVerdict(WaitResult.AWAY, error.message)
+        return {("", ""): away}, max(PERIOD, error.retry_after)
+
+
+def _has_new_verdict_about_to_change(verdicts: Verdicts, previous: Verdicts) -> bool:
+    """Return whether a verdict has just appeared that another usually follows within moments."""
+    new = (
+        v
+        for key, v in verdicts.items()
+        if key not in previous or previous[key].message != v.message
+    )
+    return any(verdict.is_imminent for verdict in new)
+
+
+def _is_final(verdict: WaitVerdict, lasted: float, time_left: float) -> bool:
+    if verdict.ends_in is not None and verdict.ends_in < time_left:
+        return False  # such as a window that opens in time
+    return verdict.result in _FINAL_AFTER and lasted >= _FINAL_AFTER[verdict.result]
 
 
 def _should_show_verdict(verdict: WaitVerdict, lasted: float, *, is_last: bool) -> bool:

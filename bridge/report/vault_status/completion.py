@@ -26,6 +26,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.report.vault_status.documents import Certificate, FormerValueState
 
@@ -87,6 +88,12 @@ def _is_healthy_on(
     service = swarm.service_by_name.get(condition.name)
     if service is None or version.id not in service.secret_ids or version.is_rolling_to(service.id):
         return False
+    return _all_tasks_run_version(service, version, swarm, rollout.resting if rollout else 0)
+
+
+def _all_tasks_run_version(
+    service: Service, version: SecretVersion, swarm: SwarmView, resting: int
+) -> bool:
     tasks = [
         t
         for t in swarm.tasks_by_service.get(service.id, ())
@@ -96,7 +103,7 @@ def _is_healthy_on(
         return False  # such as a task with the hand-made secret from before the bridge
     if service.update_would_rerun:
         return version.is_rollout_complete or has_service_run_version(service, version, swarm)
-    up = sum(task.running and not task.lost for task in tasks) + (rollout.resting if rollout else 0)
+    up = sum(task.running and not task.lost for task in tasks) + resting
     return version.is_rollout_complete and up >= service.desired_tasks
 
 
@@ -202,6 +209,10 @@ def state_of_value_before_rotation(
         return "in use"
     if not (complete.since and complete.since.rotated):
         return "unchanged"
+    is_first_with_its_bytes = complete.since.version == complete.identity.version
+    record = complete.fields if is_first_with_its_bytes else None
+    if record and not record.replaced and _repeats_previous_value(complete, versions):
+        return "unchanged"  # other bytes with the same values, as after an added field
     return "in use" if versions_not_yet_revocable(complete, versions, swarm) else "unused"
 
 

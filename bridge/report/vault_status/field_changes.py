@@ -42,31 +42,38 @@ def steps_if_no_rotation(
         required: The fields that the write must have replaced. If there are none, it must have
             replaced some value and added no field.
     """
-    read = " or ".join(f"`{name}`" for name in (*changes.replaced, *changes.unchanged))
-    if missing := [name for name in required if name not in changes.replaced]:
+    if missing := sorted(set(required).difference(changes.replaced)):
         step = f"revoke no value of {join_with_and(missing)}, which this write has not replaced"
-        return [step, f"check the name. The secrets read the field {read}"] if read else [step]
+        return [step, *_steps_to_replace_a_value(changes)]
     if required:
         return []
-
-    if any(outcome.state == "done" and outcome.fields == FieldChanges() for outcome in outcomes):
+    if FieldChanges() in (outcome.fields for outcome in outcomes if outcome.state == "done"):
         return ["revoke only what you know that you replaced: the bridge has not recorded that"]
-    is_credential = any(each.fields is None and each.state != "unchanged" for each in outcomes)
-    is_rotation = bool(changes.replaced) or is_credential
-    if not is_rotation and all(outcome.state == "first" for outcome in outcomes) and not read:
+    if changes.replaced or any(o.fields is None and o.state != "unchanged" for o in outcomes):
+        return _steps_for_added_fields(changes)  # it has replaced a value, or a credential
+    if not changes.unchanged and all(outcome.state == "first" for outcome in outcomes):
         return [
             "revoke nothing: no secret had a value from this path before",
             "if you meant to replace a value, check the spelling of the path",
         ]
-    steps = [] if is_rotation else ["revoke nothing: the write has replaced no value"]
-    if changes.added:
-        steps.append(f"check the spelling of {join_with_and(changes.added)}")
-    if read and steps:
-        steps.append(f"to replace a value, patch the field {read}, and wait again")
-    if changes.added and changes.replaced:
+    steps = _steps_for_added_fields(changes) or _steps_to_replace_a_value(changes)
+    return ["revoke nothing: the write has replaced no value", *steps]
+
+
+def _steps_for_added_fields(changes: FieldChanges) -> list[str]:
+    if not changes.added:
+        return []
+    steps = [f"check the spelling of {join_with_and(changes.added)}"]
+    steps += _steps_to_replace_a_value(changes)
+    if changes.replaced:
         flags = encode.shell(*(word for name in changes.replaced for word in ("--field", name)))
         steps.append(f"if nothing is misspelt, wait again with `{flags}`")
     return steps
+
+
+def _steps_to_replace_a_value(changes: FieldChanges) -> list[str]:
+    read = " or ".join(f"`{name}`" for name in (*changes.replaced, *changes.unchanged))
+    return [f"to replace a value, patch the field {read}, and wait again"] if read else []
 
 
 def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str]:

@@ -30,25 +30,10 @@ def values_made_revocable_by(
         complete: The version that has replaced them, and that all services now run.
         outside_vault: The ids of the versions whose number does not stand for them in Vault.
     """
-    same = ids_with_same_value(complete, versions)
-    good = [version for version in versions if version.counts_as_working and version.id not in same]
-    # A copy from `resync` has no label of its own.
-    labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
-    recorded, further = [], []
-    if labelled:
-        recorded = [entry for entry in labelled.replaces if entry.id not in same]
-        # The label cannot know what was adopted or rolled out after it was written.
-        further = [v for v in good if parse_seconds(v.good) > labelled.managed_since]
-    elif good and not (good[0].identity.is_hand_made and complete.since):
-        # Otherwise a version in between is gone, and a list without it would mislead.
-        last, *older = good
-        further = [last, *(v for v in older if last.unused and v.unused == last.unused)]
-    entries = [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
-
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
     freed = []
-    for entry in dict.fromkeys(entries):
+    for entry in dict.fromkeys(_replaced_versions(complete, versions)):
         version = swarm.version_by_id.get(entry.id)
         is_name_reused = entry.docker_name in names_in_use
         value = _as_revocable_value(entry, complete, outside_vault, is_name_reused=is_name_reused)
@@ -56,6 +41,30 @@ def values_made_revocable_by(
         replaced = replaced_fields(version, complete) if version else None
         freed.append(replace(value, fields=replaced.fields) if replaced else value)
     return tuple(dict.fromkeys(freed))
+
+
+def _replaced_versions(
+    complete: SecretVersion, versions: Sequence[SecretVersion]
+) -> list[ReplacedVersion]:
+    """Return the versions that services had when the rotation to ``complete`` began."""
+    same = ids_with_same_value(complete, versions)
+    good = [version for version in versions if version.counts_as_working and version.id not in same]
+    # A copy from `resync` has no label of its own.
+    labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
+    if labelled is None:
+        return [v.as_replaced_version(complete.identity) for v in _last_replaced(complete, good)]
+    # The label cannot know what was adopted or rolled out after it was written.
+    further = (v for v in good if parse_seconds(v.good) > labelled.managed_since)
+    recorded = [entry for entry in labelled.replaces if entry.id not in same]
+    return [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
+
+
+def _last_replaced(complete: SecretVersion, good: Sequence[SecretVersion]) -> list[SecretVersion]:
+    """Return the newest of ``good``, and any older ones declared unused at the same time."""
+    if not good or (good[0].identity.is_hand_made and complete.since):
+        return []  # a version in between is gone, and a list without it would mislead
+    last, *older = good
+    return [last, *(version for version in older if last.unused and version.unused == last.unused)]
 
 
 def _as_revocable_value(

@@ -186,27 +186,30 @@ def _obstacles_from_other_secrets(
     configured: Collection[str],
 ) -> Iterator[Obstacle]:
     """Yield obstacles for other secrets of the same Vault path that still use a former value."""
-    shared = {
-        version.identity
-        for version in former
-        if version.identity in swarm.identities_in_use and version.id not in swarm.used_secret_ids
-    }
+    used = swarm.used_secret_ids
+    shared = swarm.identities_in_use & {v.identity for v in former if v.id not in used}
     if not shared:
         return
-    users = [v for v in swarm.versions if v.identity in shared and v.id in swarm.used_secret_ids]
+    users = [v for v in swarm.versions if v.identity in shared and v.id in used]
     # Another instance has a configuration of its own.
     behind = {v.secret for v in users if v.secret in configured or v.instance != complete.instance}
     if names := abbreviated_list(sorted(behind)):
         step = Step(f"take the next step that is listed for {names}", by=Owner.WRITER)
         yield Obstacle(f"the former value is still used through {names}, of the same path", (step,))
     removed = [version for version in users if version.secret not in behind]
-    if aliases := leftover_aliases(removed, swarm):
+    if removed:
+        yield _obstacle_from_unconfigured_secrets(removed, swarm)
+
+
+def _obstacle_from_unconfigured_secrets(
+    used: Sequence[SecretVersion], swarm: SwarmView
+) -> Obstacle:
+    if aliases := leftover_aliases(used, swarm):
         text = f"the leftover alias {abbreviated_list(aliases)} has the former value"
-        yield Obstacle(text, (alias_removal_step(aliases),), holds=True)
-    elif removed:
-        names = abbreviated_list(sorted({version.secret for version in removed}))
-        step = Step(f"take {names} out of its services")
-        yield Obstacle(f"{names} of the same path is in use, but not configured", (step,))
+        return Obstacle(text, (alias_removal_step(aliases),), holds=True)
+    names = abbreviated_list(sorted({version.secret for version in used}))
+    step = Step(f"take {names} out of its services")
+    return Obstacle(f"{names} of the same path is in use, but not configured", (step,))
 
 
 def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:

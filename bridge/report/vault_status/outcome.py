@@ -42,12 +42,7 @@ def outcomes_of_writes(
     for write in writes:
         if write not in (*writes[-_MAX_RECENT_WRITES:], since, status.complete, *status.failed):
             continue
-        # By date too, since a path that was deleted counts from 1 again.
-        has_current_value = write == current or (
-            since is not None
-            and since.version <= write.version
-            and parse_seconds(since.created) <= parse_seconds(write.created)
-        )
+        has_current_value = _has_current_value(write, status)
         delivered_by = (write, current) if has_current_value else (write,)
         is_complete = status.complete in delivered_by
         former = _former_value_of(write, status)
@@ -70,6 +65,15 @@ def outcomes_of_writes(
             continue
         outcomes.append(outcome)
     return outcomes
+
+
+def _has_current_value(write: Version, status: SecretStatus) -> bool:
+    since = status.since
+    if write == status.seen or since is None:
+        return write == status.seen
+    # By date too, since a path that was deleted counts from 1 again.
+    is_later = parse_seconds(write.created) >= parse_seconds(since.created)
+    return is_later and write.version >= since.version
 
 
 def _without_repeated_values(
@@ -121,22 +125,32 @@ def _field_changes(
     covering = [records[number] for number in sorted(records) if first <= number <= last]
     baseline = covering[0].former if covering else None
     was_pruned = first not in records and baseline is not None and (baseline.number or 0) >= first
-    has_lost_record = is_rotation and was_pruned
-    if not covering or has_lost_record:
-        # The bytes differ. That shows a replaced value only if the secret reads named fields.
-        if former == "unchanged":
-            return FieldChanges(unchanged=status.fields)
-        if "unused" not in (former, status.before_since if is_rotation else None):
-            return FieldChanges()
-        return FieldChanges(status.fields, not_compared=status.fields if status.fields[1:] else ())
+    if covering and not (is_rotation and was_pruned):
+        return _recorded_changes(covering, is_rotation=is_rotation and former != "unchanged")
+    return _changes_without_record(status, former, is_rotation=is_rotation)
 
-    read, present = set(covering[-1].dates), {*covering[-1].dates, *covering[-1].unread}
-    added = {name for record in covering for name in record.added} & present
-    removed = {name for record in covering for name in record.removed} - present
-    replaced = set(covering[0].replaced) if is_rotation and former != "unchanged" else set()
-    not_compared = replaced.intersection(covering[0].uncompared)
+
+def _recorded_changes(records: Sequence[FieldRecord], *, is_rotation: bool) -> FieldChanges:
+    """Join the records of consecutive versions with the same bytes, oldest first."""
+    read = set(records[-1].dates)
+    present = read.union(records[-1].unread)
+    added = {name for record in records for name in record.added} & present
+    removed = {name for record in records for name in record.removed} - present
+    replaced = set(records[0].replaced) if is_rotation else set()
+    not_compared = replaced.intersection(records[0].uncompared)
     groups = replaced, added, removed, read - replaced - added, not_compared
     return FieldChanges(*(tuple(sorted(names)) for names in groups))
+
+
+def _changes_without_record(
+    status: SecretStatus, former: FormerValueState, *, is_rotation: bool
+) -> FieldChanges:
+    """Return what other bytes show: a replaced value, but only if the secret reads named fields."""
+    if former == "unchanged":
+        return FieldChanges(unchanged=status.fields)
+    if former == "unused" or (is_rotation and status.before_since == "unused"):
+        return FieldChanges(status.fields, not_compared=status.fields if status.fields[1:] else ())
+    return FieldChanges()
 
 
 def outcomes_of_credentials(status: SecretStatus, requests: Sequence[Version]) -> list[Outcome]:
@@ -145,68 +159,61 @@ def outcomes_of_credentials(status: SecretStatus, requests: Sequence[Version]) -
     Args:
         requests: The versions of the path in ``rotate_on``, oldest first.
     """
-    newest = status.vault_version or 0
-    complete = {status.complete.version} if status.complete else set()
-    failed = {credential.version for credential in status.failed}
-    outcomes = []
-    for number in sorted(complete | failed):
-        outcome = Outcome(path=status.source, version=number, created="", state="failed")
-        if number in complete:
-            outcome = _once_all_tasks_have_it(outcome, status, status.former)
-        outcomes.append(outcome)
+    outcomes = [
+        Outcome(path=status.source, version=credential.version, created="", state="failed")
+        for credential in status.failed
+    ]
+    if status.complete:  # it cannot have failed
+        outcome = Outcome(path=status.source, version=status.complete.version, created="")
+        outcomes.append(_once_all_tasks_have_it(outcome, status, status.former))
+    return outcomes + [_outcome_of_request(each, status) for each in requests[-_MAX_RECENT_WRITES:]]
 
-    for request in requests[-_MAX_RECENT_WRITES:]:
-        issued = {
-            answer.version
-            for answer in status.answers or ()
-            if parse_seconds(answer.created) >= parse_seconds(request.created)
-        }
-        outcome = Outcome(
-            path=status.rotate_on or "", version=request.version, created=request.created
-        )
-        # A failed credential is followed by another, which may yet fulfil the same request.
-        is_last_try = status.rollout == "held" or max(issued & failed, default=0) >= newest
-        if issued & complete:
-            outcome = _once_all_tasks_have_it(outcome, status, status.former)
-        elif issued & failed and is_last_try:
-            outcome = replace(outcome, state="failed")
-        elif not issued and status.rollout == "idle":
-            outcome = replace(outcome, state="requested")
-        else:
-            outcome = replace(outcome, state=status.unfinished_state)
-        outcomes.append(outcome)
-    return outcomes
+
+def _outcome_of_request(request: Version, status: SecretStatus) -> Outcome:
+    outcome = Outcome(path=status.rotate_on or "", version=request.version, created=request.created)
+    issued = {
+        answer.version
+        for answer in status.answers or ()
+        if parse_seconds(answer.created) >= parse_seconds(request.created)
+    }
+    if status.complete and status.complete.version in issued:
+        return _once_all_tasks_have_it(outcome, status, status.former)
+    # A failed credential is followed by another, which may yet fulfil the same request.
+    failed = issued.intersection(credential.version for credential in status.failed)
+    if failed and (status.rollout == "held" or max(failed) >= (status.vault_version or 0)):
+        return replace(outcome, state="failed")
+    if not issued and status.rollout == "idle":
+        return replace(outcome, state="requested")
+    return replace(outcome, state=status.unfinished_state)
 
 
 def _once_all_tasks_have_it(
     outcome: Outcome, status: SecretStatus, former: FormerValueState
 ) -> Outcome:
     """Return the outcome of a version that all tasks have, given the state of the former value."""
-    # As when an alias has taken the name of a hand-made Docker secret.
-    was_pruned = status.former == "none" and status.before_since == "unused" and status.services
-    fields = outcome.fields or FieldChanges()
-    has_same_values = (
-        former == "unused" and fields.unchanged and not (fields.replaced or fields.removed)
-    )
-    state: OutcomeState
-    if Reason.SHARED_USER in (status.reason, status.cause):
-        state = "held"  # the password in use may not work
-    elif former == "in use":
-        is_held = status.rollout == "held" and status.reason != Reason.PAUSED
-        state = "retirement held" if is_held else "retiring"
-    elif status.kept_users:
-        state = "retirement held"
-    elif former == "unchanged" or has_same_values:
-        state = "unchanged"
-    elif former == "unused" or was_pruned:
-        state = "done"
+    state = _state_by_former_value(status, former, outcome.fields or FieldChanges())
+    if state == "done":
         outcome = replace(outcome, former_version=status.replaced, freed=status.freed)
-    else:
-        state = "first"
-
     # Without services, the version before this one was replaced before anything had tried it.
     is_rotation = status.since == Version(outcome.version, outcome.created)
     has_other_predecessor = outcome.version - 1 not in (0, status.replaced)
     if is_rotation and status.before_since == "unused" and has_other_predecessor:
         outcome = replace(outcome, untried=None if status.services else outcome.version - 1)
     return replace(outcome, state=state)
+
+
+def _state_by_former_value(
+    status: SecretStatus, former: FormerValueState, fields: FieldChanges
+) -> OutcomeState:
+    if Reason.SHARED_USER in (status.reason, status.cause):
+        return "held"  # the password in use may not work
+    if former == "in use":
+        is_held = status.rollout == "held" and status.reason != Reason.PAUSED
+        return "retirement held" if is_held else "retiring"
+    if status.kept_users:
+        return "retirement held"
+    if former == "none":
+        # Its Docker secrets may be gone, as when an alias has taken the name of a hand-made one.
+        return "done" if status.before_since == "unused" and status.services else "first"
+    has_same_values = fields.unchanged and not (fields.replaced or fields.removed)
+    return "unchanged" if former == "unchanged" or has_same_values else "done"

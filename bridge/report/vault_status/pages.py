@@ -17,7 +17,14 @@ from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
 from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
-from bridge.report.vault_status.documents import PAGES, RowPage, SecretRow, SecretStatus, Version
+from bridge.report.vault_status.documents import (
+    PAGES,
+    OutcomeState,
+    RowPage,
+    SecretRow,
+    SecretStatus,
+    Version,
+)
 
 MAX_PAGE_BYTES = 192 * 1024
 """Bytes of JSON in a page. Escaping at most doubles them, and Consul's storage takes 512 KiB."""
@@ -127,14 +134,9 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     They can be worse than the document's own: a secret that is ``Synced`` there may have a failed
     version, an invalid credential, a failing service or an unfinished rotation.
     """
-    if status.seen and not status.rotate_on:
-        current = status.seen
-    else:
-        current = Version(status.vault_version or 0, "")
-    outcome = status.outcome_of(status.source, current)
     if status.state not in (State.SYNCED, State.ROLLING):
         return status.state, status.reason
-    if outcome and outcome.state == "failed":
+    if _state_of_current_version(status) == "failed":
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
@@ -147,6 +149,14 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
+
+
+def _state_of_current_version(status: SecretStatus) -> OutcomeState | None:
+    current = Version(status.vault_version or 0, "")  # a generation
+    if status.seen and not status.rotate_on:
+        current = status.seen
+    outcome = status.outcome_of(status.source, current)
+    return outcome.state if outcome else None
 
 
 def _is_overdue(status: SecretStatus) -> bool | None:

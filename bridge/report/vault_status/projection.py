@@ -48,7 +48,6 @@ from bridge.report.vault_status.completion import (
 from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
-    FreedValue,
     Index,
     RolloutState,
     RowPage,
@@ -399,100 +398,51 @@ class _SecretStatusBuilder:
         condition, swarm = self.condition, self.world.swarm
 
         # Find Vault's current version, and the version that all tasks have.
-        document = self.world.vault.result_for(self.rotate_on or self.source)
-        writes, latest = [], None
-        if isinstance(document, KvDocument):
-            writes = [Version(n, v.created) for n, v in sorted(document.versions.items())]
-            latest = next((write for write in writes if write.version == document.current), None)
+        writes, latest = _writes_of(self.world.vault.result_for(self.rotate_on or self.source))
         copies = [v for v in self.versions if self.source.leased or _as_write(v) == latest]
-        current = copies[0] if copies else None
+        current = next(iter(copies), None)
         complete = fully_rolled_out_version(condition, self.versions, swarm, plan.rollouts)
         if complete and complete.id in plan.unconfirmed:
             complete = None  # somebody may have revoked its credential
         reached = complete if complete in copies else None
 
         waits_for = self._obstacles(current, reached)
-        status = self._facts(latest, current, complete, reached, self._rollout_state(waits_for))
-        has_failed = current and current.failed_service_ids
-        if current and has_failed and is_failure_report_awaiting_rollback(current, swarm, plan):
-            others = (v for v in self.versions if v.failed_service_ids and v is not current)
-            status = replace(status, failed=tuple(map(_as_write, others)), rollout="in progress")
+        status = self._facts(latest, current, complete, self._rollout_state(waits_for))
+        status = self._with_failures(status, current, plan)
+        status = self._with_former_value(status, reached)
+        status = self._with_docker_names(status, current)
 
-        if condition.hand_made:  # such a Docker secret may hold the former value
-            if any(use.services for use in condition.hand_made if use.secret == condition.name):
-                status = replace(status, complete=None)
-            before = "in use" if status.before_since == "unused" else status.before_since
-            status = replace(status, former="in use", before_since=before, freed=())
         if condition.hand_made and status.rollout == "idle":
             waits_for = [obstacles.obstacle_from_hand_made_secrets(condition)]
-            status = replace(status, rollout="held" if waits_for[0].holds else "idle")
-            summary = waits_for[0].text
+            rollout: RolloutState = "held" if waits_for[0].holds else "idle"
+            status = replace(status, rollout=rollout, summary=waits_for[0].text)
         else:
-            summary = self._summary(status, current, waits_for)
-
-        reader = advice.VaultUserAdviser(
-            condition, self.desired, self._restorable_version(), self.requests
-        )
-        awaited = [obstacle.steps for obstacle in waits_for[:_MAX_OBSTACLES]]
-        steps = reader.advice({hold.reason for hold in self.holds}, awaited)
-        aliases = [] if self.desired else leftover_aliases(self.versions, swarm)
-        if aliases and condition.reason in NOT_CONFIGURED:
-            summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
-            status = replace(status, cause=Reason.ALIAS_UNMANAGED)
-            steps = reader.advice_from_steps((alias_removal_step(aliases),))
+            status = replace(status, summary=self._summary(status, current, waits_for))
+        status = self._with_advice(status, waits_for)
 
         if self.source.leased:
-            outcomes = outcomes_of_credentials(status, writes)
-        else:
-            in_vault = filterfalse(self.numbering.is_outside_vault, reversed(self.versions))
-            records = {v.identity.version: v.fields for v in in_vault if v.fields}
-            outcomes = outcomes_of_writes(status, writes, records)
-        return replace(
-            status,
-            summary=summary,
-            to_do=steps.to_do,
-            next_step=steps.next_step,
-            steps=steps.steps,
-            outcomes=tuple(outcomes),
-        )
+            return replace(status, outcomes=tuple(outcomes_of_credentials(status, writes)))
+        in_vault = filterfalse(self.numbering.is_outside_vault, reversed(self.versions))
+        records = {v.identity.version: v.fields for v in in_vault if v.fields}
+        return replace(status, outcomes=tuple(outcomes_of_writes(status, writes, records)))
 
     def _facts(
         self,
         latest: Version | None,
         current: SecretVersion | None,
         complete: SecretVersion | None,
-        reached: SecretVersion | None,
         rollout: RolloutState,
     ) -> SecretStatus:
-        """Return the status document without its summary, advice and outcomes.
+        """Return the parts of the status document that need no judgement.
 
         Args:
             latest: The current version of the KV path in ``source`` or ``rotate_on``.
             current: The mirrored copy of ``latest``, or the newest generation.
             complete: The version that all tasks have, and are healthy on.
-            reached: ``complete``, unless Vault has a later version.
         """
         condition, swarm, versions = self.condition, self.world.swarm, self.versions
-        outside = {version.id for version in filter(self.numbering.is_outside_vault, versions)}
-        running_outside = (
-            version.docker_name
-            for version in reversed(versions)
-            if version.id in outside
-            and version.id in swarm.secret_ids_of_live_tasks
-            and version.identity.version == condition.running_version
-        )
-        former = former_value_state(reached, versions, swarm)
-        before_since = state_of_value_before_rotation(reached, versions, swarm)
         since = current.since if current else None
-        is_first_of_content = since and latest and since.version == latest.version
-        record = reached.fields if reached else None
-        if former == "unchanged" and is_first_of_content and record and not record.replaced:
-            before_since = former  # other bytes with the same values, as after an added field
-        freed: tuple[FreedValue, ...] = ()
-        if reached and "unused" in (former, before_since):
-            freed = values_made_revocable_by(reached, versions, swarm, outside)
         fields = fields_used(self.desired.content) if self.desired else None
-        is_prechecked = bool(self.desired and self.desired.precheck) and not condition.unchecked
         return SecretStatus(
             source=_vault_path(self.source),
             rotate_on=_vault_path(self.rotate_on) if self.rotate_on else None,
@@ -508,11 +458,10 @@ class _SecretStatusBuilder:
             rollout=rollout,
             seen=latest,
             complete=_as_write(complete) if complete else None,
-            failed=tuple(_as_write(version) for version in versions if version.failed_service_ids),
-            former=former,
+            failed=(),
+            former="in use",
             kind=condition.kind,
             since=Version(since.version, since.created) if since else None,
-            before_since=before_since,
             through=since.through if since else None,
             fields=() if self.source.leased else tuple(sorted(fields or ())),
             resumes=self._resume_time(current),
@@ -522,21 +471,86 @@ class _SecretStatusBuilder:
             overdue_at=_timestamp_or_none(condition.overdue_at),
             expires=_timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
             cause=condition.root_reason,
-            error=self._failure_cause(current),
-            replaced=replaced_version_number(reached, versions, outside),
             answers=tuple(self._fulfilled_rotation_requests(complete, current)),
             lost=condition.has_lost_credential,
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             kept_users=tuple(user.name for user in condition.unconfirmed_users if user.has_access),
-            tested=complete is not None
-            and (is_prechecked or have_services_tested(complete, self.probes, swarm)),
+            tested=self._is_tested(complete),
             unchecked=condition.unchecked,
-            freed=freed,
+        )
+
+    def _is_tested(self, version: SecretVersion | None) -> bool:
+        if version is None:
+            return False
+        is_prechecked = (
+            bool(self.desired and self.desired.precheck) and not self.condition.unchecked
+        )
+        return is_prechecked or have_services_tested(version, self.probes, self.world.swarm)
+
+    def _with_failures(
+        self, status: SecretStatus, current: SecretVersion | None, plan: Plan
+    ) -> SecretStatus:
+        failed = [version for version in self.versions if version.failed_service_ids]
+        if current and current in failed:
+            failed_on = (s for s in self.condition.services if s.reason == Reason.ROLL_FAILED)
+            # Otherwise the message has more to say: that the service has not recovered.
+            if not any(s.tasks and s.tasks[0] < s.tasks[1] for s in failed_on):
+                status = replace(status, error=failures_of(current, self.world.swarm)[0].quoted)
+            if is_failure_report_awaiting_rollback(current, self.world.swarm, plan):
+                failed.remove(current)
+                status = replace(status, rollout="in progress")
+        return replace(status, failed=tuple(map(_as_write, failed)))
+
+    def _with_former_value(
+        self, status: SecretStatus, reached: SecretVersion | None
+    ) -> SecretStatus:
+        """Add whether the former value may be revoked, once all tasks have Vault's version."""
+        condition, swarm, versions = self.condition, self.world.swarm, self.versions
+        outside = {version.id for version in filter(self.numbering.is_outside_vault, versions)}
+        former = former_value_state(reached, versions, swarm)
+        before_since = state_of_value_before_rotation(reached, versions, swarm)
+        if condition.hand_made:  # such a Docker secret may hold the former value
+            former = "in use"
+            before_since = "in use" if before_since == "unused" else before_since
+        if any(use.services for use in condition.hand_made if use.secret == condition.name):
+            status = replace(status, complete=None)
+        if reached and "unused" in (former, before_since):
+            freed = values_made_revocable_by(reached, versions, swarm, outside)
+            status = replace(status, freed=freed)
+        replaced = replaced_version_number(reached, versions, outside)
+        return replace(status, former=former, before_since=before_since, replaced=replaced)
+
+    def _with_docker_names(
+        self, status: SecretStatus, current: SecretVersion | None
+    ) -> SecretStatus:
+        running = self.condition.running_name
+        running_outside = (
+            version.docker_name
+            for version in reversed(self.versions)
+            if version.identity.version == status.running_version
+            and version.id in self.world.swarm.secret_ids_of_live_tasks
+            and self.numbering.is_outside_vault(version)
+        )
+        return replace(
+            status,
             vault_name=current.name.docker_name if current else None,
-            running_name=condition.running_name.docker_name if condition.running_name else None,
+            running_name=running.docker_name if running else None,
             running_outside_vault=next(running_outside, None),
         )
+
+    def _with_advice(self, status: SecretStatus, waits_for: Sequence[Obstacle]) -> SecretStatus:
+        reader = advice.VaultUserAdviser(
+            self.condition, self.desired, self._restorable_version(), self.requests
+        )
+        awaited = [obstacle.steps for obstacle in waits_for[:_MAX_OBSTACLES]]
+        steps = reader.advice({hold.reason for hold in self.holds}, awaited)
+        aliases = [] if self.desired else leftover_aliases(self.versions, self.world.swarm)
+        if aliases and self.condition.reason in NOT_CONFIGURED:
+            summary = f"only the leftover alias {', '.join(aliases)} has this path's value"
+            status = replace(status, summary=summary, cause=Reason.ALIAS_UNMANAGED)
+            steps = reader.advice_from_steps((alias_removal_step(aliases),))
+        return replace(status, to_do=steps.to_do, next_step=steps.next_step, steps=steps.steps)
 
     def _summary(
         self, status: SecretStatus, current: SecretVersion | None, waits_for: Sequence[Obstacle]
@@ -560,15 +574,6 @@ class _SecretStatusBuilder:
         if hidden := waits_for[_MAX_OBSTACLES:]:
             parts.append(f"and {len(hidden)} more")
         return "; ".join(parts)
-
-    def _failure_cause(self, current: SecretVersion | None) -> str:
-        """Return the cause of the current version's failure; empty if the message says more."""
-        if current is None or not current.failed_service_ids:
-            return ""
-        failed_on = (s for s in self.condition.services if s.reason == Reason.ROLL_FAILED)
-        if any(service.tasks and service.tasks[0] < service.tasks[1] for service in failed_on):
-            return ""  # the message also says that the service has not recovered
-        return failures_of(current, self.world.swarm)[0].quoted
 
     def _fulfilled_rotation_requests(
         self, complete: SecretVersion | None, newest: SecretVersion | None
@@ -664,6 +669,14 @@ class _SecretStatusBuilder:
         return next(
             (v.version for v in good if v in readable and v.version < document.current), None
         )
+
+
+def _writes_of(document: object) -> tuple[list[Version], Version | None]:
+    """Return the versions of a KV path, oldest first, and its current version."""
+    if not isinstance(document, KvDocument):
+        return [], None
+    writes = {n: Version(n, version.created) for n, version in sorted(document.versions.items())}
+    return list(writes.values()), writes.get(document.current)
 
 
 def _credential_expiry(condition: Condition, now: float) -> float | None:

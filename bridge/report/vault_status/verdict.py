@@ -10,7 +10,7 @@ The module is pure. All times come from Vault's clock.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
@@ -223,9 +223,8 @@ def wait_verdicts(
             return {"": absence}
         return {"": WaitVerdict(WaitResult.SKIPPED, "it is away, and did not mirror this path")}
     verdicts = _verdicts_by_secret(goal, instance, heartbeat, others)
-    is_followed = any(not s or s.reason not in NOT_CONFIGURED for s in instance.secrets.values())
     # A tree takes a path up again, so the status of its former secret may predate the write.
-    verdicts |= _verdicts_on_unmirrored_secrets(goal.path, index, is_followed=is_followed)
+    verdicts |= _verdicts_on_unmirrored_secrets(goal.path, index, instance.secrets.values())
     if goal.path in index.refused:
         to_do = _USE_ANOTHER_PATH if is_in_tree else ""
         verdicts = {"": WaitVerdict(WaitResult.HELD, index.refused[goal.path], to_do)}
@@ -310,12 +309,13 @@ def may_mirror_path(path: str, index: Index) -> bool:
 
 
 def _verdicts_on_unmirrored_secrets(
-    path: str, index: Index, *, is_followed: bool
+    path: str, index: Index, statuses: Iterable[SecretStatus | None]
 ) -> Iterator[tuple[str, WaitVerdict]]:
     """Yield the secrets that a tree should create from a Vault path, but has not created yet.
 
     Each item is the secret's name, and the result that ``wait`` reports for it.
     """
+    is_followed = any(not status or status.reason not in NOT_CONFIGURED for status in statuses)
     for tree, name in _trees_covering_path(path, index):
         if name in index.unresolved or (tree.mirror_all and not is_followed):
             reason = index.unresolved.get(name) or index.unresolved.get(tree.name)
@@ -377,43 +377,68 @@ def _why_status_has_no_answer(goal: WaitGoal, status: SecretStatus) -> WaitVerdi
     return WaitVerdict(WaitResult.UNCONFIRMED, f"the bridge has not seen {unseen} yet")
 
 
+def _outcome_of(goal: WaitGoal, status: SecretStatus) -> Outcome | None:
+    """Return the outcome of the awaited version; None if it is superseded."""
+    if goal.current:
+        return status.outcome_of(goal.path, goal.wanted)
+    outcome = status.outcome_of(status.source, goal.wanted)  # for both roles of a static pair
+    number = goal.wanted.version
+    if outcome is None and number >= (status.vault_version or 0):  # unfinished, or not issued
+        return Outcome(
+            path=status.source, version=number, created="", state=status.unfinished_state
+        )
+    return outcome
+
+
 def _looked_up_verdict(goal: WaitGoal, status: SecretStatus) -> WaitVerdict:
     """Return the result of ``wait`` for the outcome that a fresh status has."""
-    number = goal.wanted.version
-    newest = status.vault_version or 0
-    if goal.current:  # the versions from `since` on have one value
-        since = None if status.rotate_on else status.since
-        newest = (since or goal.current).version
-    # Both roles of a static pair lead to the same secret.
-    path = goal.path if goal.current else status.source
-    outcome = status.outcome_of(path, goal.wanted)
-    if not (outcome or goal.current) and number >= newest:  # it is not finished, or not issued
-        outcome = Outcome(path=path, version=number, created="", state=status.unfinished_state)
-    wait_for_newest = "wait for the current version: leave out --version"
-    if goal.current is None:  # a role's path needs the number
-        wait_for_newest = f"wait for the newest credential: --version {newest}"
-
+    outcome, number = _outcome_of(goal, status), goal.wanted.version
     if outcome is None or (outcome.state == "kept" and goal.until_unused):
         # The later version may bring the former value back, so that value is never called unused.
         message = f"v{number} is superseded: {status.summary}"
-        return WaitVerdict(WaitResult.HELD, message, wait_for_newest)
+        return WaitVerdict(WaitResult.HELD, message, _advice_to_wait_for_newest(goal, status))
     result = _RESULTS[outcome.state][goal.until_unused]
     verdict = _verdict_from_status(result, status)
-    if outcome.state == "kept":  # the status's advice is on the later version
-        verdict = WaitVerdict(result, status.summary)
-    elif outcome.state == "requested":
-        verdict = WaitVerdict(result, "no credential has been issued for the request yet")
-    elif outcome.state == "failed" and number < newest and path == status.source:
-        verdict = WaitVerdict(result, f"v{number} failed; now {status.summary}", wait_for_newest)
-    elif outcome.state == "failed" and not verdict.to_do:  # services are still being rolled back
-        is_written = goal.current is not None and path == status.source
-        remedy = "write a corrected value" if is_written else "request a new credential"
-        verdict = replace(verdict, to_do=f"find the cause in the service's log, then {remedy}")
-    elif outcome.state == "done" and goal.until_unused and goal.current and number > newest:
-        to_do = f"revoke only the value from before v{newest}. Tasks use the one that v{newest} has"
-        verdict = WaitVerdict(result, status.summary, to_do)
-    is_imminent = goal.until_unused and outcome.state == "retiring"
-    return replace(verdict, outcome=outcome, status=status, is_imminent=is_imminent)
+    first = status.since.version if status.since and outcome.fields else number
+    match outcome.state:
+        case "kept":  # the status's advice is on the later version
+            verdict = WaitVerdict(result, status.summary)
+        case "requested":
+            verdict = WaitVerdict(result, "no credential has been issued for the request yet")
+        case "failed":
+            verdict = _failure_with_next_step(verdict, goal, status)
+        case "retiring":
+            verdict = replace(verdict, is_imminent=goal.until_unused)
+        case "done" if goal.until_unused and first < number:
+            to_do = (
+                f"revoke only the value from before v{first}. Tasks use the one that v{first} has"
+            )
+            verdict = WaitVerdict(result, status.summary, to_do)
+    return replace(verdict, outcome=outcome, status=status)
+
+
+def _failure_with_next_step(
+    verdict: WaitVerdict, goal: WaitGoal, status: SecretStatus
+) -> WaitVerdict:
+    """Return the result for a failed version. Waiting cannot help, so it always has advice."""
+    is_request = goal.path == status.rotate_on
+    newest = status.vault_version or 0
+    if goal.current:  # the versions from `since` on have one value
+        newest = (status.since or goal.current).version
+    if goal.wanted.version < newest and not is_request:
+        message = f"v{goal.wanted.version} failed; now {status.summary}"
+        return WaitVerdict(verdict.result, message, _advice_to_wait_for_newest(goal, status))
+    # A status has no steps while services are still being rolled back.
+    is_written = goal.current and not is_request
+    remedy = "write a corrected value" if is_written else "request a new credential"
+    to_do = verdict.to_do or f"find the cause in the service's log, then {remedy}"
+    return replace(verdict, to_do=to_do)
+
+
+def _advice_to_wait_for_newest(goal: WaitGoal, status: SecretStatus) -> str:
+    if goal.current is None:  # a role's path needs the number
+        return f"wait for the newest credential: --version {status.vault_version}"
+    return "wait for the current version: leave out --version"
 
 
 def _why_write_is_no_rotation(
@@ -426,7 +451,7 @@ def _why_write_is_no_rotation(
     """
     outcomes = []
     for status in statuses:
-        outcome = _looked_up_verdict(goal, status).outcome if status else None
+        outcome = _outcome_of(goal, status) if status else None
         if outcome is None or _RESULTS[outcome.state][True] != WaitResult.DONE:
             return None
         outcomes.append(outcome)

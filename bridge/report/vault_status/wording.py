@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator, Sequence
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
@@ -58,19 +58,12 @@ def secret_summary(
         current: Vault's current version, once it is mirrored.
         is_issuing: Whether a new credential is due, which has no number yet.
     """
-    oldest_first = numbering.versions[::-1]
-    in_tasks = (v for v in oldest_first if v.id in swarm.secret_ids_of_live_tasks)
-    in_use = list(dict.fromkeys(map(numbering.name_of, in_tasks)))
-    used = f"{' and '.join(in_use) or 'no version'} {'are' if in_use[1:] else 'is'} in use"
-    in_specs = [numbering.name_of(v) for v in oldest_first if v.id in swarm.services_by_secret]
-    if in_specs and not in_use:  # "no version is in use" would invite a revocation
-        used = f"no task is running, and the next would get {' or '.join(dict.fromkeys(in_specs))}"
-
+    in_use = _names_of(swarm.secret_ids_of_live_tasks, numbering)
+    used = _versions_in_use_text(in_use, _names_of(swarm.services_by_secret, numbering))
     name = "the secret"
-    if status.vault_version and current:
-        name = numbering.name_of(current)
-    elif status.vault_version:
-        name = numbering.name_of_number(status.vault_version)
+    if status.vault_version:
+        number = status.vault_version
+        name = numbering.name_of(current) if current else numbering.name_of_number(number)
     # By id, since Vault numbers versions from 1 again after a path was deleted.
     has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
     has_only_current = has_current and len(in_use) == 1
@@ -84,11 +77,22 @@ def secret_summary(
             status, name, used, former, has_tasks=bool(in_use), issues=is_issuing
         )
     why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
-    if status.vault_version is None and not in_use:
-        return f"it is not mirrored{why}"
     if status.vault_version is None or has_only_current:
-        return f"{used}, but {_problem_with_version_in_use_text(status, reason)}{why}"
+        problem = _problem_with_version_in_use_text(status, reason)
+        return f"{used}, but {problem}{why}" if in_use else f"it is not mirrored{why}"
     return f"{name} is held{' for some services' if has_current else ''}{why}; {used}"
+
+
+def _names_of(ids: Container[str], numbering: VaultNumbering) -> list[str]:
+    """Return the names of the secret's versions that are among ``ids``, oldest first."""
+    versions = (version for version in reversed(numbering.versions) if version.id in ids)
+    return list(dict.fromkeys(map(numbering.name_of, versions)))
+
+
+def _versions_in_use_text(in_tasks: Sequence[str], in_specs: Sequence[str]) -> str:
+    if in_specs and not in_tasks:  # "no version is in use" would invite a revocation
+        return f"no task is running, and the next would get {' or '.join(in_specs)}"
+    return f"{' and '.join(in_tasks) or 'no version'} {'are' if in_tasks[1:] else 'is'} in use"
 
 
 def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
@@ -159,7 +163,12 @@ def summary_warnings(
         yield f"the new value looks damaged: {current.flaws}"
     if status.overdue:
         yield f"a rotation is overdue since {status.overdue_at}"
+    yield from _credential_warnings(status, condition, numbering)
 
+
+def _credential_warnings(
+    status: SecretStatus, condition: Condition, numbering: VaultNumbering
+) -> Iterator[str]:
     # Whoever has the private key of a replaced certificate can still use it.
     former = [certificate for certificate in status.certificates if certificate.former]
     if status.lost:  # the summary says that the one in use is not valid
