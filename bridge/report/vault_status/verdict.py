@@ -17,7 +17,7 @@ from enum import StrEnum
 from bridge import encode
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format, Tree
-from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason
+from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, State
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import parse_seconds, rounded_duration_text
 from bridge.report.vault_status.documents import (
@@ -477,6 +477,8 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
     is_of_failure = status.error or status.reason == Reason.ROLL_FAILED
     if result == WaitResult.DONE or (is_of_failure and result != WaitResult.FAILED):
         message = ""  # it is about another version, or no news
+    if status.state == State.ROLLING and result == WaitResult.ROLLING and status.vault_name:
+        message = ""  # progress is not worth a Docker name that looks like another version
     text = summary_with_message(status.summary, message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
