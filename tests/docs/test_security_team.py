@@ -132,7 +132,7 @@ class Shop:
         site, team = self.site, self.team
         team.follow(STORED, "", "kv patch", typed='{"password": "second"}')
         team.follow(STORED, "", "kv destroy", old=1)
-        team.sh("vault kv patch secret/shop/db note=copied")
+        team.sh("vault kv patch secret/shop/db note=copied && vault-bridge wait secret/shop/db")
         team.follow(*LEAK, "kv patch", typed='{"password": "third"}')
         found = team.follow(*LEAK, "kv metadata get", field="password", known=3)
         assert re.findall(r"version (\d+) has", found) == ["2", "3"]
