@@ -121,22 +121,15 @@ def can_drop_approval(
     if newest is None:
         return False
     if is_newer_than_mirrored(approval.version, approval.created, versions):
-        return _is_approval_cancelled_by_rollback(approval, newest.secret, swarm)
+        # A later rollback cancels the `rotate` that would have issued the approved generation. If
+        # the approval stayed, it could apply to a later generation that the operator never meant.
+        rollback = swarm.pending_request(RequestCommand.ROLLBACK, newest.secret)
+        if rollback is None or approval.created != NEXT_GENERATION:
+            return False
+        return parse_seconds(rollback.at) >= parse_seconds(approval.at)
     return not approval.covers(newest.identity) or _is_approval_unneeded(
         approval, newest, versions, swarm
     )
-
-
-def _is_approval_cancelled_by_rollback(approval: Approval, name: str, swarm: SwarmView) -> bool:
-    """Return whether a later rollback request cancels the approval of a secret's next generation.
-
-    A rollback cancels the pending ``rotate`` that would have issued that generation. If the
-    approval stayed, it could apply to a later generation that the operator never meant.
-    """
-    rollback = swarm.pending_request(RequestCommand.ROLLBACK, name)
-    if rollback is None or approval.created != NEXT_GENERATION:
-        return False
-    return parse_seconds(rollback.at) >= parse_seconds(approval.at)
 
 
 def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
@@ -162,21 +155,11 @@ def _is_approval_unneeded(
     if approval.restarts or not version.is_rollout_complete:
         return False
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
-    return not (
-        approval.outside_windows and _is_alias_or_service_on_other_version(version, versions, swarm)
-    )
-
-
-def _is_alias_or_service_on_other_version(
-    version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> bool:
-    """Return whether an alias or a service still has a version other than ``version``.
-
-    A service is ignored if it is or looks like a job, and an update would run it again.
-    """
+    if not approval.outside_windows:
+        return True
     aliases = swarm.aliases_of(version.instance, version.secret)
     if any(alias.version_id != version.id for alias in aliases):
-        return True
+        return False
     others = (other for other in versions if other.id != version.id)
     users = (service for other in others for service in swarm.services_by_secret.get(other.id, ()))
-    return any(not service.update_would_rerun for service in users)
+    return all(service.update_would_rerun for service in users)  # jobs are not updated anyway

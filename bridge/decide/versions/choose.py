@@ -176,26 +176,20 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
         if number not in readable or len(unmirrored) == MAX_EARLIER_READS:
             break
         unmirrored.append(readable[number])
+    # The new version replaces those that have worked on some service, and are in use or not yet
+    # declared unused or retired.
+    left_ids = _version_ids_used_and_not_yet_retired(target)
+    # A version that has worked nowhere may hold the new password, with a typo in another field.
+    proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
+    outgoing = tuple(v for v in proven if v.id in context.swarm.used_secret_ids or v.id in left_ids)
     create = replace(
         create,
         preceding=preceding,
         unmirrored=tuple(unmirrored),
         is_rotation_open=_is_last_rotation_unfinished(target, context),
-        outgoing=_versions_being_replaced(target, context.swarm),
+        outgoing=outgoing,
     )
     return replace(target, create=create)
-
-
-def _versions_being_replaced(target: SecretTarget, swarm: SwarmView) -> tuple[SecretVersion, ...]:
-    """Return the versions that a secret's next version will replace.
-
-    Such a version has worked on some service. It is also still in use, or at least has not been
-    declared unused or retired yet.
-    """
-    left_ids = _version_ids_used_and_not_yet_retired(target)
-    # A version that has worked nowhere may hold the new password, with a typo in another field.
-    proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
-    return tuple(v for v in proven if v.id in swarm.used_secret_ids or v.id in left_ids)
 
 
 def _version_ids_used_and_not_yet_retired(target: SecretTarget) -> set[str]:
@@ -312,12 +306,9 @@ def first_read_of_missing_secret(
         or not target.mirrors
     ):
         return None
-    same = earlier and earlier.reason == target.hold.reason
-    return (
-        earlier
-        if same
-        else PendingConfirmation(target.hold.reason, vault.queried_at(target.secret.source))
-    )
+    if earlier and earlier.reason == target.hold.reason:
+        return earlier
+    return PendingConfirmation(target.hold.reason, vault.queried_at(target.secret.source))
 
 
 def with_hold_until_second_read(

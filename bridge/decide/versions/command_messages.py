@@ -57,8 +57,14 @@ def command_warnings(
             else "No service is rolled"
         )
         yield f"{name} is {pause.text}. {effect} before {resume}."
-    if request.do == RequestCommand.ROTATE and request.at_once and not request.first:
-        yield from _down_node_warnings(name, versions, swarm)
+    is_rotate_now = request.do == RequestCommand.ROTATE and request.at_once and not request.first
+    tasks = (task for version in versions for task in swarm.tasks_by_secret.get(version.id, ()))
+    if is_rotate_now and any(task.lost for task in tasks):
+        yield (
+            "Tasks on a node that is down still have one of its credentials, which stays valid for"
+            " `lease.overlap_max` at most, or until the node is back or removed."
+            f" `vault-bridge rotate {name} --revoke-first` revokes it now."
+        )
     if request.do == RequestCommand.ROLLBACK:
         target = requested_rollback_target(versions, request)
         yield from _rollback_warnings(target, swarm)
@@ -126,18 +132,6 @@ def _is_usable_after_retry(version: SecretVersion) -> bool:
     return not version.is_quarantined_for_all or "" in quarantines_lifted_by(
         version, RequestCommand.RETRY
     )
-
-
-def _down_node_warnings(
-    name: str, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> Iterator[str]:
-    """Yield a warning for `rotate --now` if tasks on a node that is down delay the revocation."""
-    if any(task.lost for version in versions for task in swarm.tasks_by_secret.get(version.id, ())):
-        yield (
-            "Tasks on a node that is down still have one of its credentials, which stays valid for"
-            " `lease.overlap_max` at most, or until the node is back or removed."
-            f" `vault-bridge rotate {name} --revoke-first` revokes it now."
-        )
 
 
 def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:

@@ -23,10 +23,8 @@ def describe_content_change(target: SecretTarget) -> str:
     version, wanted = target.newest_usable, target.secret.content.shape
     if version is None or target.create or version.shape in ("", wanted):
         return ""
-    stored, configured = (
-        _describe_content_settings(version.shape),
-        _describe_content_settings(wanted),
-    )
+    stored = _describe_content_settings(version.shape)
+    configured = _describe_content_settings(wanted)
     message = (
         f"{version.docker_name} was made with `{stored}`, and the configuration has `{configured}`"
     )

@@ -135,7 +135,16 @@ class CopyHolders:
             return {}
         if isinstance(secret, LabelCopy):
             return {COPY + version.id: write_label_copy(secret)}
-        labels = _labels_to_copy(version, secret.labels)
+        # Rollout records change often, and need no copy while a spec names their Docker secret.
+        # With several files, a spec may name only files that do not have the records.
+        keeps_records = version.parts and not version.is_rollout_complete
+        records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
+        skipped = COPIED_LABEL_PREFIXES if keeps_records else (*COPIED_LABEL_PREFIXES, *records)
+        labels = {
+            label: text
+            for label, text in secret.labels.items()
+            if label.startswith(PREFIX) and not label.startswith(skipped)
+        }
         copy = LabelCopy(secret.id, secret.name, secret.created, labels, secret.template_driver)
         if latest := self._latest_copies.get(version.id):
             copy = replace(copy, revision=latest.revision)
@@ -192,17 +201,4 @@ def label_copies_among(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels in which a Docker secret stores copies of other Docker secrets' labels."""
     return {
         label: text for label, text in labels.items() if label.startswith(COPIED_LABEL_PREFIXES)
-    }
-
-
-def _labels_to_copy(version: SecretVersion, labels: Mapping[str, str]) -> dict[str, str]:
-    # Rollout records change often, and need no copy while a spec names their Docker secret. With
-    # several files, a spec may name only files that do not have the records.
-    keeps_records = version.parts and not version.is_rollout_complete
-    records = (ROLL, BLOCKED, DEPLOY, RESTARTS, UPTIME, WAS_UP, NO_TASK)
-    skipped = COPIED_LABEL_PREFIXES if keeps_records else (*COPIED_LABEL_PREFIXES, *records)
-    return {
-        label: text
-        for label, text in labels.items()
-        if label.startswith(PREFIX) and not label.startswith(skipped)
     }

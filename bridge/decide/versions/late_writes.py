@@ -78,18 +78,13 @@ def unmirrored_vault_versions(
     writes = []
     for number, metadata in sorted(document.versions.items(), reverse=True):
         write = Identity(newest.source, document.path_created, number, metadata.created)
-        if _was_written_to_vault_after(write, newest) and not rollback_requested_after_write(
-            write, versions
-        ):
+        # After a restore of Vault, a later write may have a lower number.
+        is_later = write.order > newest.order or (
+            parse_nanoseconds(write.created) > parse_nanoseconds(newest.created)
+        )
+        if is_later and not rollback_requested_after_write(write, versions):
             writes.append(write)
     return writes
-
-
-def _was_written_to_vault_after(write: Identity, other: Identity) -> bool:
-    # After a restore of Vault, a later write may have a lower number.
-    return write.order > other.order or parse_nanoseconds(write.created) > parse_nanoseconds(
-        other.created
-    )
 
 
 def rollback_with_corrected_target(

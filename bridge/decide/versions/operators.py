@@ -29,7 +29,6 @@ from bridge.decide.versions.refused_adoptions import request_refused_by_guard
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, rollback_to_withheld_step
-from bridge.model.configuration.desired import Tree
 from bridge.model.cycle.actions import Annotate, Chain, NoteState, RemoveSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import UNREACHABLE, Reason
@@ -74,27 +73,41 @@ class RequestDecision:
 
 def plan_operator_requests(targets: Iterable[SecretTarget], context: Context) -> RequestDecision:
     """Return the actions for pending requests, and a hold for each refused one."""
-    targets = tuple(targets)
-    answered = {t.secret.name: chain for t in targets if (chain := _plan_request(t, context))}
-    refusals = (_hold_for_refused_request(target, context.swarm) for target in targets)
-    decision = Decision(
-        chains=tuple(answered.values()),
-        holds=tuple(refusal for refusal in refusals if refusal),
-    )
-    return RequestDecision(frozenset(answered), decision)
+    chains: dict[str, Chain] = {}
+    holds: list[Hold] = []
+    for target in targets:
+        name = target.secret.name
+        request = context.swarm.wishes.get(name)
+        if request is None:
+            continue
+        if request.refused:
+            # The hold lasts until a new request for the secret replaces the refused one.
+            message = f"{request.do} was refused: {request.refused}"
+            steps = _advice_for_refused_request(target, request)
+            holds.append(
+                Hold(secret=name, reason=Reason.WISH_REFUSED, message=message, steps=steps)
+            )
+        elif chain := _plan_request(target, request, context):
+            chains[name] = chain
+    decision = Decision(chains=tuple(chains.values()), holds=tuple(holds))
+    return RequestDecision(frozenset(chains), decision)
 
 
-def _plan_request(target: SecretTarget, context: Context) -> Chain:
+def _plan_request(target: SecretTarget, request: OperatorRequest, context: Context) -> Chain:
     """Return the actions that carry out or refuse a secret's request; empty if none is due."""
     name = target.secret.name
-    request = context.swarm.wishes.get(name)
-    if request is None or request.refused:
-        return ()
     tree = tree_that_provides_secret(name, target.secret.source, context.desired.trees)
     if tree and request.do == RequestCommand.FORGET:
         if target.hold and target.hold.reason in (Reason.LOOKING_AGAIN, *UNREACHABLE):
             return ()  # the listing has deleted paths too, so only a read shows that it is back
-        return _drop_outdated_forget_request(name, request, tree, context)
+        # `forget` lapses if the tree still provides the secret in a listing after the request.
+        # The path may have been deleted just before the request, whose time has only whole seconds.
+        if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
+            return ()
+        why = f"forget has lapsed: {name} is mirrored from {tree.place}"
+        return (
+            replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),
+        )
     document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.
     is_unusable = target.hold is not None and not target.hold.waits
@@ -112,31 +125,16 @@ def _complete_or_refuse_request(
     target: SecretTarget, request: OperatorRequest, context: Context
 ) -> Chain:
     name = target.secret.name
-    answer = _evaluate_request(target, request.without_queue, context)
-    if answer is None:
+    result = _evaluate_request(target, request.without_queue, context)
+    if result is None:
         return ()
-    if isinstance(answer, str):
-        return (_store_refused_request_action(name, request, replace(request, refused=answer)),)
-    if refused := request_refused_by_guard(target.secret, request, answer, context):
+    if isinstance(result, str):
+        return (_store_refused_request_action(name, request, replace(request, refused=result)),)
+    if refused := request_refused_by_guard(target.secret, request, result, context):
         return (_store_refused_request_action(name, request, refused),)
-    if request.do == RequestCommand.ROTATE and answer:
-        return answer  # the request stays until the new generation exists
-    return (*answer, _complete_request_action(name, request))
-
-
-def _drop_outdated_forget_request(
-    name: str, request: OperatorRequest, tree: Tree, context: Context
-) -> Chain:
-    """Return the action that drops a `forget` request, because a tree still provides the secret.
-
-    The secret may also be needed again, for example since a stack that uses it was deployed again.
-    The result is empty until the bridge has listed the tree in Vault after the request.
-    """
-    # The path may have been deleted just before the request, whose time has only whole seconds.
-    if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
-        return ()
-    why = f"forget has lapsed: {name} is mirrored from {tree.place}"
-    return (replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),)
+    if request.do == RequestCommand.ROTATE and result:
+        return result  # the request stays until the new generation exists
+    return (*result, _complete_request_action(name, request))
 
 
 def _store_refused_request_action(
@@ -229,23 +227,6 @@ def _plan_forget(
         if version.id not in needed and not version.identity.is_hand_made
     )
     return (*label_removals, *removed)
-
-
-def _hold_for_refused_request(target: SecretTarget, swarm: SwarmView) -> Hold | None:
-    """Return the hold that reports why an operator's request was refused; None if none was.
-
-    The hold lasts until a new request for the secret replaces the refused one.
-    """
-    name = target.secret.name
-    request = swarm.wishes.get(name)
-    if request is None or not request.refused:
-        return None
-    return Hold(
-        secret=name,
-        reason=Reason.WISH_REFUSED,
-        message=f"{request.do} was refused: {request.refused}",
-        steps=_advice_for_refused_request(target, request),
-    )
 
 
 def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) -> Steps:
@@ -420,15 +401,17 @@ def _plan_rotate(
         return None  # `--revoke-first` would retire a password that nothing can replace
     # Every generation up to the request is marked, also those of a former role: nobody can tell
     # which one leaked, and during a rollout or after a rollback services are not on the newest.
-    answer = next((v for v in reversed(target.mirrors) if v.was_issued_after(request)), None)
-    former = [version for version in target.mirrors if not answer or version.order < answer.order]
+    successor = next((v for v in reversed(target.mirrors) if v.was_issued_after(request)), None)
+    former = [
+        version for version in target.mirrors if not successor or version.order < successor.order
+    ]
     former += target.others
     notes = tuple(
         note for version in former if (note := _early_revocation_action(version, request))
     )
     if notes:
         return notes
-    return () if answer else None
+    return () if successor else None
 
 
 def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -> Annotate | None:

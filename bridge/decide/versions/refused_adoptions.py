@@ -49,7 +49,15 @@ def request_refused_by_guard(
         rule = _refusing_guard_rule(backoff)
         if rule is None:
             continue
-        remedy = _advice_for_guard_refusal(secret, note.docker_name)
+        match = match_hand_made_name(secret, note.docker_name)
+        if match and match.is_adoptable:
+            remedy = "the guard has another configuration than the bridge"
+        else:
+            remedy = (
+                f"the bridge tries again once its entry {secret.name} below `secrets` has"
+                f" `adopt_names: [{note.docker_name}]`. For a secret of a tree, the command prints"
+                " the entry"
+            )
         message = (
             f"{GUARD_REFUSAL_PREFIX} `{rule}` does not allow it for {note.docker_name}: {remedy}"
         )
@@ -70,16 +78,6 @@ def _refusing_guard_rule(backoff: Backoff) -> str | None:
     if rule == _UNCONFIGURED_SECRET_RULE:
         return None  # as during a deploy; nothing of the secret can rotate until the guard has it
     return rule
-
-
-def _advice_for_guard_refusal(secret: DesiredSecret, docker_name: str) -> str:
-    match = match_hand_made_name(secret, docker_name)
-    if match and match.is_adoptable:
-        return "the guard has another configuration than the bridge"
-    return (
-        f"the bridge tries again once its entry {secret.name} below `secrets` has"
-        f" `adopt_names: [{docker_name}]`. For a secret of a tree, the command prints the entry"
-    )
 
 
 def with_adoptions_retried(world: World, desired: Desired) -> World:

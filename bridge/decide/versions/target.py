@@ -324,29 +324,17 @@ def _current_version_in_vault(
     """
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
-        return (
-            unusable_version_number(document),
-            None,
-            _hold_for_unreadable_source(secret, document, vault),
-        )
+        waits = document.reason == Reason.LOOKING_AGAIN
+        hold = _make_hold(secret, document.reason, document.message, waits=waits)
+        hold = replace(hold, steps=advice_for_vault_error(document))
+        if document.is_vault_unavailable and vault.again:
+            hold = replace(hold, next_read=vault.again)
+        return unusable_version_number(document), None, hold
     number, current = secret.source.current(document, now)
     if current is None or isinstance(current, Identity):
         return number, current, None
     reason, message = current  # Vault answered, but its current version cannot be used
     return number, None, _make_hold(secret, reason, message)
-
-
-def _hold_for_unreadable_source(
-    secret: DesiredSecret, document: Unreadable, vault: VaultView
-) -> Hold:
-    waits = document.reason == Reason.LOOKING_AGAIN
-    hold = _make_hold(secret, document.reason, document.message, waits=waits)
-    hold = replace(hold, steps=advice_for_vault_error(document))
-    return (
-        replace(hold, next_read=vault.again)
-        if document.is_vault_unavailable and vault.again
-        else hold
-    )
 
 
 def _deletions_seen_before_outage(
@@ -384,8 +372,8 @@ def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> 
     if vault.inferred:
         return version.deletion  # Vault was not queried
     source = version.identity.source
-    answer = source.deletion_of(vault.result_for(source), version.identity, now)
-    return version.deletion if answer is None else answer
+    in_vault = source.deletion_of(vault.result_for(source), version.identity, now)
+    return version.deletion if in_vault is None else in_vault
 
 
 def _with_action_to_mirror_current_version(
@@ -444,20 +432,26 @@ def _with_create_action(
     """
     remade = copies[0].remade + 1 if copies else 0
     creation = _create_action_or_hold(target, current, remade, instance, swarm, memory)
-    if isinstance(creation, CreateSecret):
+    if isinstance(creation, Hold):
         if copies:
-            creation = _adapt_create_action_for_resync(
-                creation, remade, _version_to_compare_for_resync(target, copies, swarm), swarm
-            )
-        pending = swarm.wishes.get(target.secret.name)
-        if rollback := rollback_requested_after_write(current, target.mirrors, pending):
-            creation = replace(
-                creation, labels={**creation.labels, **quarantine_labels_for_rollback(rollback)}
-            )
-        return replace(target, create=creation)
+            return replace(target, not_remade=creation)  # the existing copy stays the target
+        return replace(target, hold=creation)
+    pending = swarm.wishes.get(target.secret.name)
     if copies:
-        return replace(target, not_remade=creation)  # the existing copy stays the target
-    return replace(target, hold=creation)
+        former = _version_to_compare_for_resync(target, copies, swarm)
+        requester = requested_by_label(pending, RequestCommand.RESYNC)
+        number = current.version
+        creation = replace(
+            creation,
+            labels={**creation.labels, REMADE: str(remade), **requester},
+            reason=Reason.CONTENT_CHANGED,
+            why=f"an operator wants version {number} recreated, as the configuration is now",
+            former=(former.id, former.docker_name) if former else None,
+        )
+    if rollback := rollback_requested_after_write(current, target.mirrors, pending):
+        labels = {**creation.labels, **quarantine_labels_for_rollback(rollback)}
+        creation = replace(creation, labels=labels)
+    return replace(target, create=creation)
 
 
 def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:
@@ -648,26 +642,6 @@ def _create_secret_action(
         former=None,
         earlier=tuple((version.id, version.docker_name) for version in target.all_versions),
         files={version.id: version.files for version in target.all_versions},
-    )
-
-
-def _adapt_create_action_for_resync(
-    action: CreateSecret, remade: int, former: SecretVersion | None, swarm: SwarmView
-) -> CreateSecret:
-    """Return a create action, adapted to mirror a Vault version again for an operator's ``resync``.
-
-    Args:
-        remade: How many times the Vault version has been mirrored before.
-        former: The existing Docker secret to compare the new bytes with, if any.
-    """
-    requester = requested_by_label(swarm.wishes.get(action.secret), RequestCommand.RESYNC)
-    number = action.identity.version
-    return replace(
-        action,
-        labels={**action.labels, REMADE: str(remade), **requester},
-        reason=Reason.CONTENT_CHANGED,
-        why=f"an operator wants version {number} recreated, as the configuration is now",
-        former=(former.id, former.docker_name) if former else None,
     )
 
 
