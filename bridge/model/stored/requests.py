@@ -254,13 +254,11 @@ class Approval:
         """Parse an approval from its label; None if it is damaged, which approves nothing."""
         try:
             raw = json.loads(text)
-            texts = (str(raw[key]) for key in ("created", "at", "why"))
-            created, at, why = texts
             return cls(
                 version=int(raw["version"]),
-                created=created,
-                at=at,
-                why=why,
+                created=str(raw["created"]),
+                at=str(raw["at"]),
+                why=str(raw["why"]),
                 by=str(raw.get("by", "")),
                 all_waves=bool(raw.get("all_waves")),
                 outside_windows=bool(raw.get("outside_windows")),

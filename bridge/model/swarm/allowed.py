@@ -108,13 +108,13 @@ class AllowedReferenceChanges:
     def _allowed_file_fields(self) -> list[RawReference]:
         """The ``File`` values (target, owner, mode) with which the service may have the secret."""
         present = [_file_fields_of(reference) for reference in self.replaceable_references]
-        places = [*present, *map(_file_fields_of, self.restorable_references)]
+        allowed = [*present, *map(_file_fields_of, self.restorable_references)]
         for fields in self.files:
-            places += [with_file_fields_applied(file, fields) for file in present]
-            places += [
+            allowed += [with_file_fields_applied(file, fields) for file in present]
+            allowed += [
                 file_fields_for_new_reference(fields, name) for name in self.secret.names.values()
             ]
-        return places
+        return allowed
 
     def _may_be_replaced_by_a_version(self, reference: Reference) -> bool:
         """Return whether a version of the secret may replace the Docker secret in this reference.

@@ -44,13 +44,18 @@ def with_version_ids(view: SwarmView) -> SwarmView:
         return view
     resolver = _VersionResolver(view)
     standing_in = frozenset(resolver.ids_kept_instead_of_newer_version())
+    # The Docker secrets that specs, tasks, previous specs and rollout records name.
+    needed = set(view.used_secret_ids)
+    for service in view.services:
+        needed.update(service.previous or ())
+    needed.update(reference["SecretID"] for reference in _restorable_references(view))
     return replace(
         view,
         services=tuple(map(resolver.service, view.services)),
         tasks=tuple(map(resolver.task, view.tasks)),
         standing_in=resolver.versions_of(standing_in),
         standing_in_files=standing_in,
-        needed_files=_referenced_docker_ids(view),
+        needed_files=frozenset(needed),
     )
 
 
@@ -68,14 +73,6 @@ def with_files_of_aliases_filled_in(view: SwarmView) -> SwarmView:
             references.append(replace(reference, file=alias.file) if alias else reference)
         services.append(replace(service, references=tuple(references)))
     return replace(view, services=tuple(services))
-
-
-def _referenced_docker_ids(view: SwarmView) -> frozenset[str]:
-    named = set(view.used_secret_ids)
-    for service in view.services:
-        named.update(service.previous or ())
-    named.update(reference["SecretID"] for reference in _restorable_references(view))
-    return frozenset(named)
 
 
 def _restorable_references(view: SwarmView) -> Iterator[Mapping[str, Any]]:
@@ -120,10 +117,8 @@ class _VersionResolver:
 
     def service(self, service: Service) -> Service:
         """Return the service with version ids in place of its Docker secret ids."""
-        versions, previous = (
-            self._version_ids_by_docker_id(service.id, service.secret_ids),
-            service.previous,
-        )
+        versions = self._version_ids_by_docker_id(service.id, service.secret_ids)
+        previous = service.previous
         references = tuple(
             self._reference_with_version_id(ref, versions) for ref in service.references
         )

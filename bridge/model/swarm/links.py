@@ -337,9 +337,11 @@ class LinkIndex:
         former = self._nodes.pop(own_key, None)
         if former:
             changed.update(former.keys, former.services)
-            changed.update(
-                filter(self._is_linked_to_managed_secret, _dropped_secret_ids(former, node))
-            )
+            # The Docker secrets that a service no longer mounts, or no longer needs.
+            dropped = set(former.mounts)
+            if node:
+                dropped = dropped.difference(node.mounts) | set(former.needs).difference(node.needs)
+            changed.update(filter(self._is_linked_to_managed_secret, dropped))
             for key in former.links:
                 holders = self._holders[key]
                 holders.remove(former)
@@ -350,13 +352,6 @@ class LinkIndex:
             for key in node.links:
                 self._holders.setdefault(key, []).append(node)
         return changed
-
-
-def _dropped_secret_ids(former: _GraphNode, node: _GraphNode | None) -> set[str]:
-    """Return the ids of the Docker secrets that a service no longer mounts, or no longer needs."""
-    if node is None:
-        return set(former.mounts)
-    return set(former.mounts).difference(node.mounts) | set(former.needs).difference(node.needs)
 
 
 def _service_node(service_id: str, service: Service | None, tasks: Collection[Task]) -> _GraphNode:

@@ -97,11 +97,12 @@ def _unschedulable_per_scheduler(
     latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
     if latest is None or _is_scheduler_error_refuted(latest.error, service, nodes):
         return None
-    return Unschedulable(
-        why=latest.error,
-        unplaced=True,
-        is_outdated=_has_scheduler_stopped_retrying(latest, service),
-    )
+    # The scheduler stops retrying once the service is written again, even by a deploy that changes
+    # nothing, and the task keeps its last error. Only a global service's task, which has its node,
+    # is tried for ever. The end of an update changes `written` too, but not the spec.
+    spec_written = service.update_started or service.written
+    is_outdated = not latest.node and 0 < latest.created < spec_written
+    return Unschedulable(why=latest.error, unplaced=True, is_outdated=is_outdated)
 
 
 def _is_scheduler_error_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
@@ -113,19 +114,6 @@ def _is_scheduler_error_refuted(error: str, service: Service, nodes: Sequence[No
         return False
     # For a constraint such as `node.ip==10.0.0.9`, only Swarm knows.
     return any(node.surely_accepts_task(service.constraints) for node in nodes)
-
-
-def _has_scheduler_stopped_retrying(task: Task, service: Service) -> bool:
-    """Return whether Swarm's scheduler has stopped retrying a waiting task.
-
-    The scheduler stops once the service is written again, even by a deploy that changes nothing.
-    The task then keeps its last error.
-    """
-    if task.node:
-        return False  # a global service's task is tried on its node for ever
-    # The end of an update changes `written` too, and leaves the spec as it is.
-    spec_written = service.update_started or service.written
-    return 0 < task.created < spec_written
 
 
 def paused_nodes_skipped_by_update(

@@ -122,18 +122,19 @@ def references_after_swap(references: Iterable[RawReference], swap: Swap) -> lis
             {key: ref[key] for key in ref if key != VERSION_ID_KEY} for ref in swap.restore
         )
         return _with_baseline_restored(references, swap.replaces, before)
-    added: list[RawReference] = [_new_reference(file, swap) for file in swap.adds]
+    added: list[RawReference] = []
+    for wanted in swap.adds:
+        file = file_fields_for_new_reference(wanted, swap.secret)
+        added.append({"File": file, **swap.secret_at_target(file["Name"])})
     result: list[RawReference] = []
     for ref in references:
-        if ref["SecretID"] in swap.replaces:
-            result += (
-                added
-                if _target_of_reference(ref) in swap.drops
-                else [*added, _reference_to_new_version(ref, swap)]
-            )
-            added = []
-        else:
+        if ref["SecretID"] not in swap.replaces:
             result.append(ref)
+            continue
+        result += added
+        added = []
+        if _target_of_reference(ref) not in swap.drops:
+            result.append(_reference_to_new_version(ref, swap))
     return result + added
 
 
@@ -197,11 +198,6 @@ def file_fields_for_new_reference(wanted: FileFields, default_target: str) -> di
     return with_file_fields_applied(
         {"Name": default_target, "UID": "0", "GID": "0", "Mode": 0o444}, wanted
     )
-
-
-def _new_reference(wanted: FileFields, swap: Swap) -> RawReference:
-    file = file_fields_for_new_reference(wanted, swap.secret)
-    return {"File": file, **swap.secret_at_target(file["Name"])}
 
 
 def parallelism_of(update_config: RawReference) -> int:
