@@ -136,7 +136,13 @@ class AliasSwitcher:
                 raise
             return Outcome(action, Result.MOVED, _ALIAS_DEPLOYED_MESSAGE)
         # A clean-up may remove an alias as soon as no spec names it, while tasks still have it.
-        self._record_aliases(action.version.id, files_by_alias)
+        # A label on the version then shows which version those tasks run.
+        with suppress(NotFound):
+            labels = self._swarm.secret(action.version.id)["Spec"].get("Labels") or {}
+            recorded = read_former_aliases(labels.get(ALIASED, ""))
+            if not files_by_alias.keys() <= recorded.keys():
+                label = former_aliases_label(recorded, files_by_alias)
+                write_labels(self._swarm, action.version.id, {ALIASED: label})
         return Outcome(action, Result.DONE)
 
     def _checked_value_for_alias(self, action: SwitchAlias) -> FileContents | None:
@@ -195,19 +201,6 @@ class AliasSwitcher:
             spec = {**raw["Spec"], "Labels": labels}
             self._swarm.update_service(service_id, raw["Version"]["Index"], spec)
         return True
-
-    def _record_aliases(self, version_id: str, files_by_alias: Mapping[str, str]) -> None:
-        """Record the ids of a version's aliases in a label on that version.
-
-        A task may still have an alias after it is removed. The label shows which version such a
-        task runs.
-        """
-        with suppress(NotFound):
-            labels = self._swarm.secret(version_id)["Spec"].get("Labels") or {}
-            recorded = read_former_aliases(labels.get(ALIASED, ""))
-            if not files_by_alias.keys() <= recorded.keys():
-                label = former_aliases_label(recorded, files_by_alias)
-                write_labels(self._swarm, version_id, {ALIASED: label})
 
     def _replace_aliases(
         self, action: SwitchAlias, data: FileContents, driver: str

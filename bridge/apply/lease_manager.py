@@ -107,11 +107,9 @@ def _reason_not_to_revoke(action: TendGeneration, leased: Leased, view: SwarmVie
     """
     if not leased.retiring:
         return _NOT_MARKED_MESSAGE
-    return (
-        _USED_AGAIN_MESSAGE
-        if not action.even_used and view.is_used(action.secret_id, action.absent)
-        else ""
-    )
+    if not action.even_used and view.is_used(action.secret_id, action.absent):
+        return _USED_AGAIN_MESSAGE
+    return ""
 
 
 class LeaseManager:
@@ -187,7 +185,7 @@ class LeaseManager:
         if prepared.lasting and not self._fence():
             return Outcome(action, Result.MOVED, _NOT_FENCED_MESSAGE)
         self._vault.leases.held = existing_handles = _credential_ids(
-            m.leased for m in view.versions
+            version.leased for version in view.versions
         )
         with self._grace():
             return self._writes.run(
@@ -391,7 +389,11 @@ class LeaseManager:
             case CredentialStep.RELEASE:
                 return self._prepare_custody_token_revocation(action, leased)
             case _:
-                return self._prepare_lease_revocation(action, leased, view)
+                if reason_to_keep := _reason_not_to_revoke(action, leased, view):
+                    return reason_to_keep
+                if action.step == CredentialStep.SHORTEN:
+                    return partial(self._vault.leases.shorten, leased.lease, action.grace)
+                return partial(self._vault.leases.revoke, leased.lease)
 
     def _prepare_retirement(self, action: TendGeneration, view: SwarmView) -> _Write | str:
         """Prepare the label write that marks a generation as retiring, unless it is in use again.
@@ -404,15 +406,6 @@ class LeaseManager:
         labels = {**(raw["Spec"].get("Labels") or {}), RETIRING: timestamp(action.at)}
         index, name = raw["Version"]["Index"], raw["Spec"]["Name"]
         return partial(self._swarm.set_secret_labels, action.secret_id, index, name, labels)
-
-    def _prepare_lease_revocation(
-        self, action: TendGeneration, leased: Leased, view: SwarmView
-    ) -> _Write | str:
-        if reason_to_keep := _reason_not_to_revoke(action, leased, view):
-            return reason_to_keep
-        if action.step == CredentialStep.SHORTEN:
-            return partial(self._vault.leases.shorten, leased.lease, action.grace)
-        return partial(self._vault.leases.revoke, leased.lease)
 
     def _prepare_custody_token_revocation(
         self, action: TendGeneration, leased: Leased

@@ -11,7 +11,7 @@ goes on from the last record that it has, and says so in its ``leads``.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from math import inf
@@ -167,13 +167,18 @@ class Auditor:
             return plan
         if has_writes_besides_renewals(plan):
             self._record_leadership()
-        self._record_failed_revocations(plan, world)
+        # Record each failing revocation once.
+        self._stuck_ids.intersection_update(world.swarm.version_by_id)
+        for version, message in leases_failing_revocation(plan, world, self._clock()):
+            if version.id not in self._stuck_ids:
+                self._stuck_ids.add(version.id)
+                self._append_to_hash_chain(
+                    failed_revocation_record(self._author, version, message, self._clock())
+                )
         self._held = bool(self.blocking_reason)
-        return (
-            plan_while_evidence_is_unwritable(plan, self.blocking_reason, self._clock())
-            if self._held
-            else plan
-        )
+        if self._held:
+            return plan_while_evidence_is_unwritable(plan, self.blocking_reason, self._clock())
+        return plan
 
     def observe(self, world: World) -> None:
         """Record operators' requests, and others' changes, since the previous observation."""
@@ -183,7 +188,11 @@ class Auditor:
         if self._head is None:
             self._resume_hash_chain(world.swarm)
         self._flush()
-        for body in self._records_of_requests_and_changes_by_others(former, world):
+        since = self._head.at if self._head else ""
+        before = former.swarm if former else None
+        for body in new_request_records(self._author, before, world.swarm, self._clock(), since):
+            self._append_to_hash_chain(body)
+        for body in self._drift.changes_by_others(before, world.swarm, since):
             self._append_to_hash_chain(body)
         if self._is_tail_lost:
             # even if idle: the head that this cycle stores would hide the loss
@@ -230,23 +239,6 @@ class Auditor:
                 )
 
     # --- the chain -------------------------------------------------------------------------------
-
-    def _records_of_requests_and_changes_by_others(
-        self, former: World | None, world: World
-    ) -> Iterator[RecordBody]:
-        since = self._head.at if self._head else ""
-        before = former.swarm if former else None
-        yield from new_request_records(self._author, before, world.swarm, self._clock(), since)
-        yield from self._drift.changes_by_others(before, world.swarm, since)
-
-    def _record_failed_revocations(self, plan: Plan, world: World) -> None:
-        self._stuck_ids.intersection_update(world.swarm.version_by_id)
-        for version, message in leases_failing_revocation(plan, world, self._clock()):
-            if version.id not in self._stuck_ids:
-                self._stuck_ids.add(version.id)
-                self._append_to_hash_chain(
-                    failed_revocation_record(self._author, version, message, self._clock())
-                )
 
     def _resume_hash_chain(self, swarm: SwarmView) -> None:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""

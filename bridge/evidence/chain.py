@@ -16,7 +16,6 @@ import rfc8785
 
 from bridge.errors import BridgeError, Exit
 from bridge.evidence.forks import (
-    LocatedRecord,
     PossiblyIncompletePeriod,
     find_possibly_incomplete_periods,
     in_written_order,
@@ -224,7 +223,12 @@ def verify(
     for location, record in chain:
         _check_hash_and_link_to_previous_record(location, record, before, findings, partial=partial)
         before = record
-    _check_records_outside_main_chain(branches, check, key, findings)
+    # The links of the branches are checked already, but not their hashes and signatures.
+    for location, record in branches:
+        if not findings.is_intact(record):
+            findings.add_fault(location, _CHANGED.format(record["seq"]))
+    if check:
+        _check_signatures(branches, check, key, findings)
     losses, killed = find_possibly_incomplete_periods(chain, branches, head)
     for location, record in killed:
         findings.notes.append(
@@ -256,7 +260,8 @@ def _sorted_records(
         record = line.record
         if record is None:
             continue
-        if not _is_integer(record.get("seq")):
+        seq = record.get("seq")
+        if not isinstance(seq, int) or isinstance(seq, bool):
             findings.add_fault(line.place, "a record was changed: it has no number")
             continue
         record_hash = str(record.get("hash"))
@@ -292,10 +297,6 @@ def _report_unreadable_lines(
             findings.notes.append(f"{line.place}: no record, and left out")
 
 
-def _is_integer(value: object) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool)
-
-
 def is_intact(record: Record) -> bool:
     """Return whether a record's hash is that of its content."""
     try:
@@ -305,23 +306,6 @@ def is_intact(record: Record) -> bool:
 
 
 _CHANGED = "record {} was changed: its hash is not that of its content"
-
-
-def _check_records_outside_main_chain(
-    branches: Sequence[LocatedRecord],
-    check: SignatureCheck | None,
-    key: str | None,
-    findings: _VerificationFindings,
-) -> None:
-    """Check the hashes and signatures beside the chain.
-
-    ``split_chain_and_branches`` has checked the links.
-    """
-    for location, record in branches:
-        if not findings.is_intact(record):
-            findings.add_fault(location, _CHANGED.format(record["seq"]))
-    if check:
-        _check_signatures(branches, check, key, findings)
 
 
 def _check_hash_and_link_to_previous_record(

@@ -44,7 +44,7 @@ def credential_validity_fields(
         version = world.swarm.version_by_id.get(action.secret_id)
         if version and (
             _database_user_may_outlive_lease(version, world)
-            or _may_be_valid_despite_end_label(version, world)
+            or _may_be_valid_although_labelled_invalid(version, world)
         ):
             return {"unconfirmed": True}
     return {}
@@ -80,7 +80,7 @@ def _database_user_may_outlive_lease(version: SecretVersion, world: World) -> bo
     )
 
 
-def _may_be_valid_despite_end_label(version: SecretVersion, world: World) -> bool:
+def _may_be_valid_although_labelled_invalid(version: SecretVersion, world: World) -> bool:
     """Return whether a credential is marked as ended although it may be valid.
 
     That is one which another secret has taken over, or a lease that is not the bridge's.

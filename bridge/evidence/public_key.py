@@ -6,6 +6,7 @@ import base64
 import json
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from bridge.errors import BridgeError, Exit
@@ -35,7 +36,10 @@ def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str],
     Raises:
         BadPublicKey: There is no key.
     """
-    keys, versions = _parse_public_keys(content, name), _key_versions(content)
+    keys = _parse_public_keys(content, name)
+    versions: list[int] = []
+    with suppress(ValueError, KeyError, TypeError):  # only an answer of Vault has key versions
+        versions = [int(version) for version in json.loads(content)["data"]["keys"]]
 
     def check(text: str, signature: str) -> str:
         try:
@@ -48,14 +52,6 @@ def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str],
         return "it is not one of this key for this chain"
 
     return check
-
-
-def _key_versions(content: bytes) -> list[int]:
-    """Return the key versions in an answer of Vault; none for other content, which has none."""
-    try:
-        return [int(version) for version in json.loads(content)["data"]["keys"]]
-    except (ValueError, KeyError, TypeError):
-        return []
 
 
 def _raise_if_key_version_is_missing(signature: str, versions: list[int], name: str) -> None:
@@ -76,7 +72,9 @@ def _parse_public_keys(content: bytes, name: str) -> list[PublicKeyTypes]:
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - slow import
     from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415
 
-    content = _extract_keys_from_vault_json(content)
+    with suppress(ValueError, KeyError, TypeError, AttributeError):  # it is no answer of Vault
+        keys = json.loads(content)["data"]["keys"].values()
+        content = "\n".join(str(key["public_key"]) for key in keys).encode()
     try:
         if _END in content:
             parts = content.split(_END)[:-1]
@@ -90,15 +88,6 @@ def _parse_public_keys(content: bytes, name: str) -> list[PublicKeyTypes]:
         f"{name} holds no public key",
         hint="`vault read -format=json transit/keys/NAME` prints what is needed; PEM is read too",
     )
-
-
-def _extract_keys_from_vault_json(content: bytes) -> bytes:
-    """Return the public keys in an answer of Vault; return other content unchanged."""
-    try:
-        keys = json.loads(content)["data"]["keys"].values()
-        return "\n".join(str(key["public_key"]) for key in keys).encode()
-    except (ValueError, KeyError, TypeError, AttributeError):
-        return content
 
 
 def _is_valid_signature(key: Any, signature: bytes, text: bytes) -> bool:

@@ -79,14 +79,12 @@ class VersionValidity:
         if act in _OF_CREDENTIALS:
             self.is_expiry_observable = True
         if is_failed_revocation(record):
-            self._add_failed_revocation(str(record.get("message", "")), at)
+            message = str(record.get("message", ""))
+            self.invalid_at = None  # Vault still has it, whatever was assumed before
+            if all(message != earlier for _, earlier in self.failures):  # each leader repeats it
+                self.failures.append((at, message))
         elif record.get("outcome") == "done":
             self._add_record_of_successful_action(record, at)
-
-    def _add_failed_revocation(self, message: str, at: float) -> None:
-        self.invalid_at = None  # Vault still has it, whatever was assumed before
-        if all(message != earlier for _, earlier in self.failures):  # each leader repeats it
-            self.failures.append((at, message))
 
     def _add_record_of_successful_action(self, record: Record, at: float) -> None:
         act = record.get("act")
