@@ -396,22 +396,25 @@ def _with_action_to_mirror_current_version(
             f" {target.mirrors[0].docker_name}; a snapshot restored, or a standby that lags"
         )
         return replace(target, hold=_make_hold(secret, Reason.VERSION_WENT_BACK, message))
-    if copies and higher:
-        return replace(target, outlived=higher)  # Vault was restored, and written to since
-    if copies and needs_recreating(copies[0], secret, swarm):
-        why = f"a Docker secret of version {current.version} was removed"
-        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
-    if copies and _lacks_only_added_files(copies[0], secret):
-        why = "a file was added to the configuration"
-        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
-    if copies and not _is_resync_due(secret, copies, swarm):
-        return target  # the usual case: the current version is mirrored
-    if not copies and swarm.pending_request(RequestCommand.ADOPT, secret.name):
+    if not copies:
+        if not swarm.pending_request(RequestCommand.ADOPT, secret.name):
+            return _with_create_action(target, current, copies, instance, swarm, memory)
         # One of the hand-made Docker secrets may be this version.
         message = "hand-made Docker secrets are adopted first"
         return replace(target, hold=_make_hold(secret, Reason.LOOKING_AGAIN, message, waits=True))
 
-    return _with_create_action(target, current, copies, instance, swarm, memory)
+    # The current version is mirrored.
+    if higher:
+        return replace(target, outlived=higher)  # Vault was restored, and written to since
+    if needs_recreating(copies[0], secret, swarm):
+        why = f"a Docker secret of version {current.version} was removed"
+        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
+    if _lacks_only_added_files(copies[0], secret):
+        why = "a file was added to the configuration"
+        return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
+    if _is_resync_due(secret, copies, swarm):
+        return _with_create_action(target, current, copies, instance, swarm, memory)
+    return target  # the usual case
 
 
 def _with_create_action(
