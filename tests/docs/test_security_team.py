@@ -57,6 +57,8 @@ def _write_a_new_secret(site, team, value):
     team.follow(ADD, WRITE, "kv put")
     site.sh("vault-bridge sync shop_api_STRIPE_KEY")
     site.swarm.create_service("pay", replicas=1, secrets=[("shop_api_STRIPE_KEY", "key")])
+    eventually(lambda: site.swarm.read("pay", "key") == ["s-1"])
+    site.sh("vault-bridge sync shop_api")  # only a service that is known to work keeps its tasks
     tasks = _task_ids(site, "pay")
     team.follow(ADD, WRITE, "kv patch")
     assert TOKEN in site.swarm.secret_names()
