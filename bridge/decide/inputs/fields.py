@@ -19,7 +19,7 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import NAME_RULE, is_valid_name
 
-_REMOVAL = "a patch with the value null removes a field"
+_REMOVAL = "to remove a field, patch it with null in JSON"
 
 
 def with_fields_of_entries(configured: Desired, swarm: SwarmView) -> Desired:
