@@ -43,7 +43,7 @@ def _why_file_field_request_is_refused(target: SecretTarget, swarm: SwarmView) -
     for version in target.mirrors:
         for service in swarm.services_by_secret.get(version.id, ()):
             if was_file_field_update_reverted(version, service):
-                return f"the update of {service.name} was rolled back"
+                return f"the update of {service.name} was rolled back ({service.update_message})"
     return ""
 
 
