@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial, update_wrapper
@@ -121,9 +121,7 @@ def _command_callback(
                 )
             operator = Operator(swarm, desired, by=this_account(), read_vault=read_vault)
             if make_request.__name__ != "forget":  # that is for names which have left the file
-                arguments["name"] = operator.secret_called(arguments["name"])
-            if "more" in arguments:
-                arguments["more"] = tuple(map(operator.secret_called, arguments["more"]))
+                arguments |= _names_of_secrets(operator, arguments)
             name = arguments["name"]
             # Read first: once the user is dropped, its generation may be gone too.
             at_risk = _leaked_users_with_lasting_sessions(swarm, desired, **arguments)
@@ -160,6 +158,14 @@ def _command_callback(
         sys.exit(result.code)
 
     return update_wrapper(click.pass_obj(run), make_request)
+
+
+def _names_of_secrets(operator: Operator, arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments that name secrets, with a secret's name for that of a file or alias."""
+    names: dict[str, Any] = {"name": operator.secret_called(arguments["name"])}
+    if "more" in arguments:
+        names["more"] = tuple(map(operator.secret_called, arguments["more"]))
+    return names
 
 
 def _leaked_users_with_lasting_sessions(

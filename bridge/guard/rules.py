@@ -116,15 +116,20 @@ class GuardRules:
         }
         if new.template_driver not in drivers:
             raise GuardRefusal(GuardRule.DRIVER, f"{new.name} has no such `template_driver`")
-        has_any_fields = named[0].content.every_field
-        most = self._max_versions * (MAX_FILES if has_any_fields else len(named[0].names))
+        self._check_quota_of_secret(named[0], new, siblings)
+
+    def _check_quota_of_secret(
+        self, secret: DesiredSecret, new: DockerSecret, siblings: Collection[DockerSecret]
+    ) -> None:
+        has_any_fields = secret.content.every_field
+        most = self._max_versions * (MAX_FILES if has_any_fields else len(secret.names))
         if ALIAS_OF in new.labels:
             # A switch must not fail for old versions. Only `files: all` leaves the aliases open.
             siblings = [each for each in siblings if has_any_fields and ALIAS_OF in each.labels]
         if len(siblings) >= most:
             remedy = "lower `retain`, or raise the guard's --max-versions"
             raise GuardRefusal(
-                GuardRule.QUOTA, f"{named[0].name} has {most} Docker secrets: {remedy}"
+                GuardRule.QUOTA, f"{secret.name} has {most} Docker secrets: {remedy}"
             )
 
     def has_own_entry(self, name: str) -> bool:

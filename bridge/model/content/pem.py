@@ -43,6 +43,7 @@ _MARKER = re.compile(
 _COMMENT = re.compile(rb"^[ \t]*+[#;].*", re.MULTILINE)
 _PEM_FILE_START = re.compile(rb"(?:%b)?\s*+-*+BEGIN " % _BOM)
 _OPENSSL_TEXT = re.compile(rb"subject=|issuer=|Bag Attributes|Certificate:\s++Data:")
+_OPENSSH_FILE = re.compile(rb"-----BEGIN %b-----\n[^-]*-----END [A-Z ]*-----\n" % _OPENSSH_KEY)
 _SPELLED_OUT = re.compile(rb"B([^A-Z]{1,80}+)E\1G\1I\1N\1")
 _CONTINUATION = re.compile(rb"\\\r?\n[ \t]*+(?:\\(?= ))?")
 _FOLDED_MARKER = re.compile(rb"-(?:BEGIN|END)\s[A-Z0-9\s]{1,200}+-")
@@ -150,9 +151,8 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
     if not is_pem_file:
         return Block(label, der)
     sign = _damage_to_lines(before, body, after)
-    if label == _OPENSSH_KEY and not sign:
-        has_exact_lines = body.startswith(b"\n") and data.startswith(b"\n", stop)
-        sign = None if start == 0 and has_exact_lines else DamageSign.REFUSED_BY_SSH
+    if label == _OPENSSH_KEY and not (sign or _OPENSSH_FILE.match(data)):
+        sign = DamageSign.REFUSED_BY_SSH
     return Block(label, der, sign)
 
 
