@@ -157,10 +157,10 @@ class Applier:
         swarm: WritableSwarm,
         *,
         instance: str,
-        look: Callable[[], SwarmView],
+        read_swarm: Callable[[], SwarmView],
         fence: Callable[[], bool],
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
-        tell: Callable[[Outcome], object] = lambda _: None,
+        on_outcome: Callable[[Outcome], object] = lambda _: None,
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
         rechecks: PeriodicLoginChecks | None = None,
@@ -172,8 +172,8 @@ class Applier:
         self._copies = SwarmWithLabelCopies(swarm, instance)
         self._swarm = swarm = self._copies
         self._instance = instance
-        self._read_swarm = look
-        self._on_outcome = tell
+        self._read_swarm = read_swarm
+        self._on_outcome = on_outcome
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._batched_action_ids: set[int] = set()
@@ -181,7 +181,7 @@ class Applier:
         self._mirror_seconds = MIRROR_SECONDS
         self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
-        self._remover = SecretRemover(swarm, instance=instance, look=look, clock=clock)
+        self._remover = SecretRemover(swarm, instance=instance, read_swarm=read_swarm, clock=clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
         self._switcher = AliasSwitcher(
@@ -191,7 +191,7 @@ class Applier:
             vault,
             swarm,
             instance=instance,
-            look=look,
+            read_swarm=read_swarm,
             fence=fence,
             whole=whole,
             writes=self._writes,

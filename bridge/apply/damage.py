@@ -69,7 +69,9 @@ class RenderedVersion:
         if not has_pem(files):
             return []
         former_files = {**former.files, **former.files_of_others()} if former else None
-        flaws = certificate_flaws(files, now, beside=self.files_of_others(), former=former_files)
+        flaws = certificate_flaws(
+            files, now, sibling_files=self.files_of_others(), former=former_files
+        )
         return [flaw for flaw in flaws if not self._is_intended(flaw, now)]
 
     def all_flaws(self, now: float) -> list[Flaw]:
@@ -141,10 +143,10 @@ def assess_damage(
 
 
 def _flaws_that_hold(
-    found: Sequence[Flaw], version: RenderedVersion, former: RenderedVersion, now: float
+    flaws: Sequence[Flaw], version: RenderedVersion, former: RenderedVersion, now: float
 ) -> list[Flaw]:
-    """Return those of ``found`` that are new, or else the halves of pairs that another holds."""
-    new = _not_in_former_files(found, former.certificate_flaws(now))
+    """Return those of ``flaws`` that are new, or else the halves of pairs that another holds."""
+    new = _not_in_former_files(flaws, former.certificate_flaws(now))
     return new or list(_halves_left_alone(version, former, now))
 
 

@@ -131,7 +131,7 @@ class LeaseManager:
         swarm: WritableSwarm,
         *,
         instance: str,
-        look: Callable[[], SwarmView],
+        read_swarm: Callable[[], SwarmView],
         fence: Callable[[], bool],
         whole: Callable[[], AbstractContextManager[None]] = nullcontext,
         writes: BackgroundWrites | None = None,
@@ -143,7 +143,7 @@ class LeaseManager:
         self._writes = writes or BackgroundWrites(vault)
         self._swarm = swarm
         self._instance = instance
-        self._read_swarm = look
+        self._read_swarm = read_swarm
         self._fence = fence
         self._grace = whole
 
@@ -202,7 +202,7 @@ class LeaseManager:
         is empty.
         """
         try:
-            return user_location_label(self._vault.leases.role(role, patient=False))
+            return user_location_label(self._vault.leases.role(role, with_retries=False))
         except VaultError:
             return {}  # a later poll supplies it
 
@@ -361,7 +361,7 @@ class LeaseManager:
         origin, leased = origin_of(labels), Leased.read(labels)
         if origin is None or leased is None or not self._is_our_lease(origin, leased):
             return _NOT_OURS_MESSAGE
-        if leased.retiring or leased.ended:
+        if leased.retiring or leased.gone_at:
             return "it is being revoked"
         if action.step == CredentialStep.RENEW_LEASE:
             return partial(self._vault.leases.renew, leased.lease, user=leased.user)
@@ -428,7 +428,7 @@ class LeaseManager:
         never revoked.
         """
         source = origin.identity.source
-        if source.ending != InvalidatedBy.EXPIRY or not leased.serial:
+        if source.invalidation != InvalidatedBy.EXPIRY or not leased.serial:
             return _NOT_OURS_MESSAGE
         if view.is_credential_shared(action.secret_id):
             return "another version holds the same certificate"
@@ -445,7 +445,7 @@ class LeaseManager:
         must not be.
         """
         source, created = origin.identity.source, origin.identity.created
-        if source.ending != InvalidatedBy.ROTATION or not source.holds_role(leased.role):
+        if source.invalidation != InvalidatedBy.ROTATION or not source.holds_role(leased.role):
             return _NOT_OURS_MESSAGE
         if not leased.retiring:
             return _NOT_MARKED_MESSAGE

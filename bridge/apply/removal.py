@@ -60,12 +60,12 @@ class SecretRemover:
         swarm: WritableSwarm,
         *,
         instance: str,
-        look: Callable[[], SwarmView],
+        read_swarm: Callable[[], SwarmView],
         clock: Callable[[], float] = boot_clock,
     ) -> None:
         self._swarm = swarm
         self._instance = instance
-        self._read_swarm = look
+        self._read_swarm = read_swarm
         self._clock = clock
         self._batch: _SwarmReadForRemovals | None = None
 

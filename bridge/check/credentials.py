@@ -48,7 +48,7 @@ def _check_for_users_that_survive_revocation(
     """Report each user that Vault will not drop, or has not dropped, with its lease."""
     for version in swarm.versions:
         leased = version.leased
-        if version.instance != instance or leased is None or leased.ended:
+        if version.instance != instance or leased is None or leased.gone_at:
             continue
         miss = why_user_survives_revocation(version, vault)
         subject = f"the user {leased.user} of {version.docker_name}"
@@ -71,7 +71,7 @@ def _check_for_leases_of_one_user(swarm: SwarmView, desired: Desired) -> Iterato
     """Report each secret whose newest lease has the user of an earlier one that has not ended."""
     for secret in desired.secrets:
         versions = swarm.versions_of(desired.instance, secret.name)
-        leases = [version for version in versions if version.leased and not version.leased.ended]
+        leases = [version for version in versions if version.leased and not version.leased.gone_at]
         earlier = next((v for v in leases[1:] if are_leases_of_one_user(v, leases[0])), None)
         if earlier is None:
             continue

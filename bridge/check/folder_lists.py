@@ -66,21 +66,21 @@ def check_polling(
     """
     sources, lists = dict.fromkeys(desired.sources), 0
     for tree in desired.trees:
-        if isinstance(listing := view.result_for(tree.place), PathList):
+        if isinstance(listing := view.result_for(tree.folder), PathList):
             lists += listing.requests - 1
             sources |= {
-                tree.place.below(path): None for path in listing.paths if tree.includes(path)
+                tree.folder.below(path): None for path in listing.paths if tree.includes(path)
             }
     in_trees = len(sources) - len(desired.sources)
     leases = sum(
-        bool(s.content.lease or (s.leased and s.source.ending != InvalidatedBy.ROTATION))
+        bool(s.content.lease or (s.leased and s.source.invalidation != InvalidatedBy.ROTATION))
         for s in desired.secrets
     )
     load = PollLoad.of(
         units.units_at(view.as_of), lists=lists, lookups=REQUESTS_PER_LOOKUP * leases
     )
     certificates = sum(
-        s.leased and s.source.ending == InvalidatedBy.EXPIRY for s in desired.secrets
+        s.leased and s.source.invalidation == InvalidatedBy.EXPIRY for s in desired.secrets
     )
     load = replace(load, units=load.units + in_trees, certificates=certificates)
     for finding in check_poll_period(len(sources), load.units, settings, load):

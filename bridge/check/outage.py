@@ -202,10 +202,10 @@ class OutageToleranceReader:
     def _tolerance_of_lifetime(
         self, secret: DesiredSecret, life: Life, *, is_renewed: bool
     ) -> float:
-        reserves = [life.ends - self._now]
+        reserves = [life.expires_at - self._now]
         if is_renewed:
             reserves.append(life.granted * RENEW_AT_TTL_SHARE)
-        lifetime = life.longest if is_renewed else life.ends - life.started
+        lifetime = life.longest if is_renewed else life.expires_at - life.started
         if lifetime and secret.leased:
             reserves.append(_time_left_at_replacement(TtlLimit(lifetime, _IN_USE), secret).seconds)
         return min(reserves)

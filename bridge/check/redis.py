@@ -28,7 +28,7 @@ def check_for_redis_server(
     taken = [
         secret.name
         for secret in secrets
-        if _takes(service, secret) and secret.source.ending != InvalidatedBy.EXPIRY
+        if _takes(service, secret) and secret.source.invalidation != InvalidatedBy.EXPIRY
     ]
     if taken:
         yield Finding(Level.WARNING, service.name, redis_warning(taken), gist=REDIS_GIST)

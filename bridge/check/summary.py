@@ -99,7 +99,7 @@ def _merge_findings(group: list[Finding]) -> Finding:
     if len(group) == 1:
         return worst
     locations = dict.fromkeys(finding.where for finding in group if finding.level == worst.level)
-    if worst.place is None:
+    if worst.location is None:
         return replace(worst, where=", ".join(locations))  # services, each of which needs an edit
     # `secrets.db` adds nothing to `secrets.db.kv.field`.
     keys = [key for key in locations if not worst.where.startswith(f"{key}.")]

@@ -199,8 +199,8 @@ def _check_for_refused_versions(
 ) -> Iterator[Finding]:
     """Report why the current version was refused; refusals of earlier ones do not matter."""
     for secret in desired.secrets:
-        if secret.mistake:
-            message = f"{Reason.FIELD_MISSING}: {secret.mistake}"
+        if secret.config_error:
+            message = f"{Reason.FIELD_MISSING}: {secret.config_error}"
             yield Finding(Level.ERROR, f"secrets.{secret.name}.files", message, Exit.HELD)
         verdict, document = view.verdicts.get(secret.name), vault.result_for(secret.source)
         if not verdict or verdict.shape != secret.content.shape:
@@ -348,7 +348,7 @@ def _check_spec(
     warnings = rollout_safety_advice(
         raw,
         image,
-        looked=has_read_images,
+        was_image_inspected=has_read_images,
         tasks=tasks,
         timeout=timeout,
         aliases=aliases,

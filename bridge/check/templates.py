@@ -41,7 +41,7 @@ def check_templates_fit_credentials(
         fault = None
         with suppress(VaultError):  # the check of the source reports that
             fault = kind_of(secret.source).template_fault(vault, secret.source, secret.content)
-        if fault is None or secret.mistake:
+        if fault is None or secret.config_error:
             continue  # a missing field is reported with the secret's hold
         is_in_use = False
         with suppress(SwarmError):  # the check of the swarm reports that

@@ -139,7 +139,9 @@ def adopt(
             print_progress = say_nothing if options.as_json else say
             print_progress(operator.adopt(matches, reason, restarts=restarts))
             for name in adoptable if wait else ():
-                wait_for_request(swarm, configuration.desired, name, timeout, tell=print_progress)
+                wait_for_request(
+                    swarm, configuration.desired, name, timeout, show_progress=print_progress
+                )
     _print_result(options, adoptable, refused, is_requested=is_requested)
     sys.exit(Exit.HELD if refused else Exit.DONE)
 

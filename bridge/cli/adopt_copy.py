@@ -214,7 +214,7 @@ def _outcome_json(outcome: CopyOutcome) -> dict[str, Any]:
         "name": value.name,
         "docker_secret": value.docker.name,
         "mount": value.secret.source.mount,
-        "path": value.secret.source.place,
+        "path": value.secret.source.vault_path,
         "field": value.content.field,
         "result": outcome.result.value,
         "message": outcome.message,

@@ -62,7 +62,7 @@ def _explicit_entry_for_tree_secret(
 ) -> dict[str, Any]:
     """Return the entry that gives a tree's secret the same source and content."""
     for tree, keys in zip(desired.trees, read_with_includes(config).data["trees"], strict=True):
-        path = tree.place.path_of(secret.source)
+        path = tree.folder.path_of(secret.source)
         if path is None or not tree.includes(path) or tree.name_of(path) != secret.name:
             continue
         whole_path = f"{keys['kv']['prefix'].strip('/')}/{path}".lstrip("/")

@@ -45,7 +45,7 @@ def print_locations(configuration: Configuration, names: Collection[str], *, as_
         entry = {
             "name": value.name,
             "mount": source.mount,
-            "path": source.place,
+            "path": source.vault_path,
             "field": value.content.field,
             "encoding": value.content.decode or "text",
         }

@@ -84,7 +84,7 @@ def run_checks(
     located = []
     for finding in with_stack_findings(options.config, findings):
         file, line = source.file_and_line(finding.where)
-        located.append(replace(finding, place=(file, line)) if line else finding)
+        located.append(replace(finding, location=(file, line)) if line else finding)
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables
     return located + [Finding(Level.WARNING, "environment", message) for message in ignored]

@@ -217,7 +217,7 @@ def _print_report(report: AuditReport, *, options: Options, as_csv: bool, as_pag
     if report.unrecorded_period:
         notes.append(f"there are no records {report.unrecorded_period}")
     if options.as_json:
-        faults = [{"place": fault.place, "message": fault.message} for fault in verdict.faults]
+        faults = [{"place": fault.location, "message": fault.message} for fault in verdict.faults]
         document = {
             "whole": not (faults or verdict.unverified),
             "faults": faults,
@@ -385,8 +385,8 @@ def _max_ages_of_tree_secrets(
 
 def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
     """Return whether a tree maps ``source``, as records spell it, to the secret ``name``."""
-    prefix = tree.place
-    path = source.partition(" (namespace ")[0].removeprefix(f"{prefix.mount}/{prefix.place}")
+    prefix = tree.folder
+    path = source.partition(" (namespace ")[0].removeprefix(f"{prefix.mount}/{prefix.vault_path}")
     return tree.includes(path) and tree.name_of(path) == name and str(prefix.below(path)) == source
 
 

@@ -363,7 +363,7 @@ def _wait_for_result(
             timeout,
             until=until,
             afresh=afresh,
-            tell=print_progress,
+            show_progress=print_progress,
             show=screen.publish,
             outlasts_rollouts=is_timeout_option_omitted(),
             expected=expected,
@@ -382,7 +382,7 @@ def _report_outcome(
     from bridge.report.status.exits import exit_code, plan_for_exit_code
     from bridge.report.status.messages import message_and_step_lines
 
-    result = plan_for_exit_code(plan, name, back=is_rollback)
+    result = plan_for_exit_code(plan, name, is_rollback=is_rollback)
     code = exit_code(result)
     lines = [line for each in expected for line in each.mismatch_messages(plan)]
     if code != Exit.DONE:

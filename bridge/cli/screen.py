@@ -101,7 +101,7 @@ class Screen:
             self._print_permanent_line(Text(f"{leader} leads.", style="dim"))
         for name in self.progress.created:
             self._print_permanent_line(Text.assemble(("+", DONE), f" {name}"))
-        for roll in self.progress.ended:
+        for roll in self.progress.finished:
             self._print_permanent_line(
                 roll_line(roll, report.at, name_column_width(self.progress, width))
             )
@@ -153,7 +153,7 @@ class Screen:
             progress.rolls
             or progress.turns
             or progress.waits
-            or progress.trouble
+            or progress.error
             or self._waiting_for
         ):
             self._stop_live_display()

@@ -364,8 +364,8 @@ def open_loop(
     vault: Vault | None = None,
     heartbeat: Heartbeat | None = None,
     publish: Callable[[CycleReport], object] | None = None,
-    unwritten: PendingEvidence | None = None,
-    knowledge: LastSwarmRead | None = None,
+    pending_evidence: PendingEvidence | None = None,
+    last_swarm_read: LastSwarmRead | None = None,
     *,
     rechecks: PeriodicLoginChecks | None = None,
 ) -> Iterator[Loop]:
@@ -375,8 +375,8 @@ def open_loop(
         vault: An existing session to use, which outlives the loop.
         heartbeat: Receives the loop's signs of life.
         publish: Receives the report of each cycle.
-        unwritten: Evidence records that the previous loop could not write.
-        knowledge: The previous loop's latest read of the swarm.
+        pending_evidence: Evidence records that the previous loop could not write.
+        last_swarm_read: The previous loop's latest read of the swarm.
         rechecks: The logins that the previous loop kept for ``precheck``.
     """
     from bridge.loop.controller import Loop
@@ -386,10 +386,10 @@ def open_loop(
     loop = Loop(
         configuration,
         vault=session,
-        pulse=heartbeat,
+        heartbeat=heartbeat,
         publish=publish,
-        unwritten=unwritten,
-        knowledge=knowledge,
+        pending_evidence=pending_evidence,
+        last_swarm_read=last_swarm_read,
         rechecks=rechecks,
     )
 

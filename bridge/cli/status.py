@@ -183,7 +183,7 @@ def _read_swarm_and_status(
     if leader and not ask_vault and _should_show_leader_status_instead(holder, result.unreachable):
         plan = inferred or _plan_without_vault(view, desired, holder, now)
         result = _StatusResult(plan, unreachable=result.unreachable)
-    vault_problems = leading.seen if leading else {}
+    vault_problems = leading.vault_errors if leading else {}
     obstacles = {
         name: why_request_waits(
             name,
@@ -193,9 +193,9 @@ def _read_swarm_and_status(
             vault_problems,
             result.plan,
         )
-        for name, request in view.wishes.items()
+        for name, request in view.operator_requests.items()
     }
-    plan = plan_as_shown_by_status(result.plan, view.wishes, leader, obstacles)
+    plan = plan_as_shown_by_status(result.plan, view.operator_requests, leader, obstacles)
     plan = with_prechecks_skipped_by_leader(plan, holder, desired, view, now)
     result = replace(result, plan=plan)
     requests = requests_status(view, configured=configuration.settings.vault.requests is not None)
@@ -210,7 +210,7 @@ def _should_show_leader_status_instead(leader: LeaderLeaseHolder | None, vault_e
 
     if "Vault is sealed" in vault_error:
         # That is Vault's own answer, and the leader may not have had it yet.
-        return leader is not None and ALL_SECRETS in leader.seen
+        return leader is not None and ALL_SECRETS in leader.vault_errors
     return bool(vault_error)  # only this command may be cut off
 
 
@@ -242,7 +242,7 @@ def _print_json(observation: _SwarmReadWithStatus, name: str) -> None:
     }
     vault = {
         "vault_asked": result.queried_vault,
-        "vault": vault_data_origin_json(result.snapshot, asked=result.queried_vault),
+        "vault": vault_data_origin_json(result.snapshot, was_vault_read=result.queried_vault),
     }
     if result.unreachable:
         vault["vault_error"] = result.unreachable
@@ -295,7 +295,9 @@ def _print_text(
     for line in request_lines(observation.requests, name, now):
         print_wrapped(line, out)
     queried = result.queried_vault or result.snapshot is not None
-    print_leader(observation.holder, out, now, leased=has_leases(conditions), asked=queried)
+    print_leader(
+        observation.holder, out, now, leased=has_leases(conditions), was_vault_read=queried
+    )
     if result.unreachable and not result.queried_vault:
         print_vault_unreachable(result.unreachable, out)
     print_snapshot_age(result.snapshot, out, now, command="status")
@@ -368,7 +370,7 @@ def _plan_without_vault(
     from bridge.model.cycle.memory import Memory
     from bridge.model.cycle.world import World
 
-    vault = infer_vault_view(desired, view, now, leading.seen if leading else None)
+    vault = infer_vault_view(desired, view, now, leading.vault_errors if leading else None)
     planned = decide(desired, World(vault, view), Memory(), now)
     conditions = tuple(replace(condition, leases=()) for condition in planned.conditions)
     return replace(planned, conditions=conditions)

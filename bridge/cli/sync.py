@@ -96,7 +96,7 @@ def sync(
             timeout, publishing.publish, apply_fields=apply_fields, reviewed=reviewed, names=names
         )
         if finished:
-            status.close(patience=LEADER_LEASE_TTL)  # no later cycle would write the status
+            status.close(timeout=LEADER_LEASE_TTL)  # no later cycle would write the status
     is_answered = finished
     if plan and names:
         plan = _selected_part_of_plan(SecretSelection(configuration.desired, names), plan)

@@ -59,7 +59,7 @@ def apply_defaults(data: dict[str, Any]) -> None:
             secret["services"] = {
                 name: _merge_defaults(file, files) for name, files in services.items()
             }
-        leased = any(kind.noun.leased and secret.get(kind.key) for kind in kinds.KINDS)
+        leased = any(kind.source_type.leased and secret.get(kind.key) for kind in kinds.KINDS)
         if lease and leased:
             secret["lease"] = _merge_defaults(lease, secret.get("lease") or {})
 

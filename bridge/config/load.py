@@ -156,7 +156,7 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
 
 
 def load_instance_and_docker_settings(
-    file: str, environ: Mapping[str, str], mistakes: ConfigError
+    file: str, environ: Mapping[str, str], errors: ConfigError
 ) -> SwarmOnlyConfig:
     """Read the instance name and the engine from a file that has errors elsewhere.
 
@@ -164,16 +164,14 @@ def load_instance_and_docker_settings(
     of one of these two sections, so it is not tolerated.
 
     Args:
-        mistakes: The error that ``load`` raised.
+        errors: The error that ``load`` raised.
 
     Raises:
         ConfigError: That same error, if it concerns or may concern these two sections.
     """
     other_sections = schema.Document.model_fields.keys() - {"instance", "docker"}
-    if any(
-        re.split(r"[.\[]", problem.key)[0] not in other_sections for problem in mistakes.problems
-    ):
-        raise mistakes
+    if any(re.split(r"[.\[]", problem.key)[0] not in other_sections for problem in errors.problems):
+        raise errors
     data = read_with_includes(file).data
     fill_from_environment(data, environ)
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
@@ -275,7 +273,7 @@ def _build_desired_state(
             settle_max=rollout.settle_max,
             bake=rollout.bake,
             timeout=rollout.timeout,
-            all_go_back=rollout.on_failure == "all",
+            rolls_back_all=rollout.on_failure == "all",
             holds_drift=rollout.on_drift == "hold",
             skips_unchanged=rollout.on_unchanged == "skip",
             guesses_workers=rollout.guess_workers,
@@ -349,7 +347,7 @@ def _build_desired_secret(
         adopt_names=tuple(secret.adopt_names),
         file_stack_keys=tuple(_stack_keys_of_files(secret)),
         file_adopt_names=tuple(_adopt_names_of_files(secret)),
-        mistake=missing_field_error(kind, section, content),
+        config_error=missing_field_error(kind, section, content),
         rotates=_rotates_setting_by_file(secret),
     ).with_fields([ANY_FIELD])
 
@@ -400,7 +398,7 @@ def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
     if tree.files:
         content = replace(content, format=Format.FILES, every_field=True)
     return DesiredTree(
-        place=kind.source(tree.kv, document.vault.namespace or ""),
+        folder=kind.source(tree.kv, document.vault.namespace or ""),
         name=tree.name,
         content=content,
         max_secrets=tree.max_secrets,

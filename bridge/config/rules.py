@@ -172,7 +172,7 @@ def _errors_from_source_kinds(data: dict[str, Any]) -> ValidationErrors:
             continue  # reported by ``_source_count_errors``
         kind = configured[0]
         by_kind[kind.key][name] = secret
-        yield from kind.mistakes(name, secret_for_kind_checks(secret), data)
+        yield from kind.config_errors(name, secret_for_kind_checks(secret), data)
     for kind in kinds.KINDS:
         yield from kind.conflicts(by_kind[kind.key])
 
@@ -183,7 +183,7 @@ def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
         field = as_mapping(tree).get("field")
         kv = {"field": field} if field else {}
         secret = {**as_mapping(tree), "kv": kv}
-        errors = Kv().mistakes("", secret_for_kind_checks(secret), data)
+        errors = Kv().config_errors("", secret_for_kind_checks(secret), data)
         for key, message in (*errors, *_all_files_errors("", secret)):
             subkey = key[2:]  # without ``secrets`` and the name
             if subkey[0] == "kv":
@@ -192,11 +192,11 @@ def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
 
 
 def _lease_errors(data: dict[str, Any]) -> ValidationErrors:
-    leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.noun.leased)
+    leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.source_type.leased)
     supported_by = {"lease": leased, "precheck": "`database` and `static`"}
     for name, secret in as_mapping(data.get("secrets")).items():
         given = _source_kinds_of_secret(secret)
-        if not given or any(kind.noun.leased for kind in given):
+        if not given or any(kind.source_type.leased for kind in given):
             continue
         for key, supported in supported_by.items():
             if key in as_mapping(secret):
@@ -518,7 +518,7 @@ def missing_field_error(kind: AnyKind, section: Model, content: Content) -> str:
 
     The error holds up only this secret, like a field that is missing from a KV version.
     """
-    if not kind.noun.leased:
+    if not kind.source_type.leased:
         return ""  # the fields of a KV version are not known before it is read
     for name, file in content.files:
         template = file.template
@@ -528,7 +528,7 @@ def missing_field_error(kind: AnyKind, section: Model, content: Content) -> str:
         if not template:
             continue
         secret = {kind.key: section.model_dump(), "template": template}
-        for key, message in kind.mistakes("", secret, {}):
+        for key, message in kind.config_errors("", secret, {}):
             if key[-1] == "template":
                 return f"file {name}: {message}"
     return ""

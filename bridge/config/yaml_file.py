@@ -57,14 +57,14 @@ class YamlDocument:
             key = key[:-1]
         return self.lines.get(key, 1 if key else 0)
 
-    def file_and_line(self, place: str) -> tuple[str, int]:
+    def file_and_line(self, location: str) -> tuple[str, int]:
         """Return file and line of a dotted key or its nearest parent; the line is 0 if none exists.
 
         For several keys, as in ``secrets.a, secrets.b``, the first one counts.
         """
         key: list[str | int] = []
         data: Any = self.data
-        rest = place.partition(", ")[0]
+        rest = location.partition(", ")[0]
         while rest and isinstance(data, dict):
             # A name may have dots in it.
             names = [name for name in data if f"{rest}.".startswith(f"{name}.")]

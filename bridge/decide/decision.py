@@ -21,8 +21,8 @@ class Decision:
         notices: Information that needs no action.
         wake: Times at which to decide again even if nothing has changed, in seconds since the
             epoch.
-        ending: Whether a credential is being revoked or is expiring, and `sync` should wait for
-            that.
+        is_credential_retiring: Whether a credential is being revoked or is expiring, and `sync`
+            should wait for that.
         wake_by_secret: ``(secret name, time)`` for each time in ``wake`` that concerns one secret.
     """
 
@@ -30,7 +30,7 @@ class Decision:
     holds: tuple[Hold, ...] = ()
     notices: tuple[Hold, ...] = ()
     wake: tuple[float, ...] = ()
-    ending: bool = False
+    is_credential_retiring: bool = False
     wake_by_secret: tuple[tuple[str, float], ...] = field(default=(), compare=False)
 
     def with_wakeups_assigned_to(self, secret: str) -> Decision:
@@ -61,7 +61,7 @@ def merge_decisions(decisions: Iterable[Decision]) -> Decision:
         holds=tuple(hold for decision in decisions for hold in decision.holds),
         notices=tuple(notice for decision in decisions for notice in decision.notices),
         wake=tuple(at for decision in decisions for at in decision.wake),
-        ending=any(decision.ending for decision in decisions),
+        is_credential_retiring=any(decision.is_credential_retiring for decision in decisions),
         wake_by_secret=tuple(pair for decision in decisions for pair in decision.wake_by_secret),
     )
 

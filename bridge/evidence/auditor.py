@@ -84,14 +84,14 @@ class PendingEvidence:
         head: Number and hash of the last record; None if there is none.
         lines: Records that wait for the disk.
         offered: Hashes of the heads that this process may have written to the swarm.
-        trouble: The error that keeps records from being written; empty if there is none.
+        error: The error that keeps records from being written; empty if there is none.
     """
 
     instance: str = ""
     head: AuditHead | None = None
     lines: deque[bytes] = field(default_factory=lambda: deque(maxlen=MAX_PENDING_RECORDS))
     offered: deque[str] = field(default_factory=lambda: deque(maxlen=MAX_REMEMBERED_HEADS))
-    trouble: str = ""
+    error: str = ""
 
 
 class Auditor:
@@ -103,7 +103,7 @@ class Auditor:
         signer: Signs with ``settings.transit``.
         log: A structlog logger.
         clock: Seconds since the epoch.
-        unwritten: The state that the previous auditor left.
+        pending_evidence: The state that the previous auditor left.
     """
 
     def __init__(
@@ -115,7 +115,7 @@ class Auditor:
         signer: Signer | None,
         log: Log,
         clock: Callable[[], float],
-        unwritten: PendingEvidence | None = None,
+        pending_evidence: PendingEvidence | None = None,
     ) -> None:
         self._settings = settings
         self._author = author
@@ -127,10 +127,10 @@ class Auditor:
         self._file = AppendOnlyFile(settings.file) if settings and settings.file else None
         self._head: AuditHead | None = None
         self._written: AuditHead | None = None
-        self._unwritten = unwritten or PendingEvidence()
-        if self._unwritten.instance != author.instance:
-            self._unwritten.instance, self._unwritten.head = author.instance, None
-            self._unwritten.offered.clear()
+        self._pending_evidence = pending_evidence or PendingEvidence()
+        if self._pending_evidence.instance != author.instance:
+            self._pending_evidence.instance, self._pending_evidence.head = author.instance, None
+            self._pending_evidence.offered.clear()
         self._introduced = self._held = False
         self._is_tail_lost = False
         self._world: World | None = None
@@ -143,7 +143,7 @@ class Auditor:
     def blocking_reason(self) -> str:
         """The reason why no action may begin; empty if actions may begin."""
         holds = self._settings is not None and self._settings.hold
-        return self._unwritten.trouble if holds else ""
+        return self._pending_evidence.error if holds else ""
 
     @property
     def must_stop_cycle(self) -> bool:
@@ -214,15 +214,17 @@ class Auditor:
             return
         self._sign_hash_chain_if_due()
         head = replace(
-            self._head, trouble=self._unwritten.trouble, holds=bool(self.blocking_reason)
+            self._head, error=self._pending_evidence.error, holds=bool(self.blocking_reason)
         )
         stored = self._world.swarm.audit or AuditHead()
         is_stored = head == self._written and parse_seconds(stored.at) >= parse_seconds(head.at)
         if is_stored or not self._world.swarm.has_state:
             return
-        if not head.seq and not head.trouble:
+        if not head.seq and not head.error:
             return
-        self._unwritten.offered.append(head.hash)  # the write may land even if its answer is lost
+        self._pending_evidence.offered.append(
+            head.hash
+        )  # the write may land even if its answer is lost
         try:
             self._write_head({AUDIT: head.write()})
         except BridgeError:
@@ -232,11 +234,9 @@ class Auditor:
     def _clear_evidence_errors_in_swarm(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
         head = self._world.swarm.audit if self._world else None
-        if head is not None and (head.trouble or head.lost):
+        if head is not None and (head.error or head.lost):
             with suppress(BridgeError):
-                self._write_head(
-                    {AUDIT: replace(head, trouble="", holds=False, lost=False).write()}
-                )
+                self._write_head({AUDIT: replace(head, error="", holds=False, lost=False).write()})
 
     # --- the chain -------------------------------------------------------------------------------
 
@@ -244,15 +244,15 @@ class Auditor:
         """Continue the chain from the head in the swarm, or from the file if that is ahead."""
         self._written = swarm.audit
         swarm_head = swarm.audit or AuditHead()
-        own_head = self._unwritten.head
+        own_head = self._pending_evidence.head
         self._is_tail_lost = swarm_head.lost or swarm.has_lost_state_config(self._author.instance)
         # If the swarm's head is one of ours, no other bridge has recorded anything since, and our
         # records after it still count. Otherwise the swarm's head wins, unless it is lost.
-        keeps_own = self._is_tail_lost or swarm_head.hash in self._unwritten.offered
+        keeps_own = self._is_tail_lost or swarm_head.hash in self._pending_evidence.offered
         if own_head is None or not keeps_own:
             own_head = swarm_head
-        self._unwritten.offered.append(swarm_head.hash)
-        self._head = replace(own_head, trouble="", holds=False, lost=False)
+        self._pending_evidence.offered.append(swarm_head.hash)
+        self._head = replace(own_head, error="", holds=False, lost=False)
         if self._file:
             tail = self._file.tail()
             self._is_tail_lost |= _is_chain_head_in_swarm_outdated(
@@ -260,9 +260,9 @@ class Auditor:
             )
             if tail or not self._file.has_unreadable_rotation:
                 self._reconcile_chain_head_with_file(
-                    tail, self._head, waited=bool(swarm_head.trouble)
+                    tail, self._head, waited=bool(swarm_head.error)
                 )
-        self._unwritten.head = self._head
+        self._pending_evidence.head = self._head
 
     def _reconcile_chain_head_with_file(
         self, tail: Sequence[Record], head: AuditHead, *, waited: bool
@@ -273,7 +273,7 @@ class Auditor:
             tail: The records at the end of the file, the last one first.
             waited: Whether the previous bridge could not write to its file when it wrote the head.
         """
-        if self._unwritten.lines:
+        if self._pending_evidence.lines:
             return  # the file is behind, and gets the rest as soon as it can be written
         ours = head.bridge == self._author.bridge
         if not tail:
@@ -319,25 +319,25 @@ class Auditor:
         self._record_leadership()
         assert self._head  # noqa: S101 - it is known before anything is recorded
         record = next_record(body, self._head)
-        self._head = self._unwritten.head = chain_head_after(record, self._head)
+        self._head = self._pending_evidence.head = chain_head_after(record, self._head)
         if self._unsigned_since is None:
             self._unsigned_since = self._clock()
         self._log.info(Event.AUDIT, record=record)
         if self._file:
-            self._unwritten.lines.append(canonical_json(record))
+            self._pending_evidence.lines.append(canonical_json(record))
             self._flush()
 
     def _flush(self) -> None:
         """Write the records that wait for the disk, in order."""
         try:
-            while self._file and self._unwritten.lines:
-                self._file.append(self._unwritten.lines[0])
-                self._unwritten.lines.popleft()
+            while self._file and self._pending_evidence.lines:
+                self._file.append(self._pending_evidence.lines[0])
+                self._pending_evidence.lines.popleft()
         except OSError as error:
             self._note_write_error(error)
             return
-        if self._unwritten.trouble:
-            self._unwritten.trouble = ""
+        if self._pending_evidence.error:
+            self._pending_evidence.error = ""
             self._log.info(Event.AUDIT_WRITABLE)
 
     def _note_write_error(self, error: OSError) -> None:
@@ -347,8 +347,8 @@ class Auditor:
             "nothing is begun until they can" if self._settings.hold else "rotations go on"
         )
         message = f"records cannot be written to {path} ({cause}); {consequence}"
-        if message != self._unwritten.trouble:
-            self._unwritten.trouble = message
+        if message != self._pending_evidence.error:
+            self._pending_evidence.error = message
             self._log.error(Event.AUDIT_UNWRITABLE, message=message)
 
     # --- signatures ------------------------------------------------------------------------------

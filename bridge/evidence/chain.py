@@ -97,13 +97,13 @@ class EvidenceLine:
     """A line that should be a record.
 
     Attributes:
-        place: File and line number, for messages.
+        location: File and line number, for messages.
         record: None if the line is not a record.
         unread: The kind of line, if it is not a record.
         after: Number of the record before it in its file; 0 if there is none.
     """
 
-    place: str
+    location: str
     record: Record | None
     unread: UnreadableLine = UnreadableLine.DAMAGED
     after: int = 0
@@ -114,14 +114,14 @@ class ChainFault:
     """A sign that the evidence differs from the records as they were written.
 
     Attributes:
-        place: File and line of the first line that is wrong.
+        location: File and line of the first line that is wrong.
     """
 
-    place: str
+    location: str
     message: str
 
     def __str__(self) -> str:
-        return f"{self.place}: {self.message}"
+        return f"{self.location}: {self.message}"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -262,7 +262,7 @@ def _sorted_records(
             continue
         seq = record.get("seq")
         if not isinstance(seq, int) or isinstance(seq, bool):
-            findings.add_fault(line.place, "a record was changed: it has no number")
+            findings.add_fault(line.location, "a record was changed: it has no number")
             continue
         record_hash = str(record.get("hash"))
         if not is_intact(record):
@@ -270,7 +270,7 @@ def _sorted_records(
         elif record_hash in hashes:
             continue  # the same record from a file and from the log
         hashes.add(record_hash)
-        located.append((line.place, record))
+        located.append((line.location, record))
     return sorted(located, key=lambda entry: entry[1]["seq"])
 
 
@@ -285,16 +285,16 @@ def _report_unreadable_lines(
     for line in (line for line in lines if line.record is None):
         if line.unread == UnreadableLine.UNKNOWN:
             findings.add_fault(
-                line.place,
+                line.location,
                 "not understood, so not verified: give the audit file or the JSON log as the bridge"
                 " wrote it, or extract one record per line with `jq -c`",
             )
         elif line.unread == UnreadableLine.DAMAGED and line.after >= last and not end_is_known:
             findings.add_fault(
-                line.place, "not understood, and no record follows: the end may be damaged"
+                line.location, "not understood, and no record follows: the end may be damaged"
             )
         else:
-            findings.notes.append(f"{line.place}: no record, and left out")
+            findings.notes.append(f"{line.location}: no record, and left out")
 
 
 def is_intact(record: Record) -> bool:
@@ -366,8 +366,8 @@ def _check_end_against_swarm_head(
             "the end was cut, the file is an old copy, or they are in the file of the bridge on"
             f" {head.bridge or 'another host'}"
         )
-        if head.trouble:
-            cause = f"the log has them, and the file does not yet: {head.trouble}"
+        if head.error:
+            cause = f"the log has them, and the file does not yet: {head.error}"
         findings.add_fault(location, f"{missing} missing after this line: {cause}")
         return
     at_head = [(where, record) for where, record in located if record["seq"] == head.seq]

@@ -35,7 +35,7 @@ class RecordedRotation:
         good: When every service had first converged and baked on it; None if they have not.
         asked_by: The requester, from its first record.
         failures: The time, service and message of each failure.
-        aside: When an operator set it aside for all services; None if none has.
+        quarantined_at: When an operator set it aside for all services; None if none has.
         left: The services that an operator rolled back from it, with the time and the command.
         formers: The versions that services had before it was good.
         failing: The services that failed on it and were not rolled back yet.
@@ -62,7 +62,7 @@ class RecordedRotation:
     good: float | None = None
     asked_by: Mapping[str, object] = field(default_factory=dict)
     failures: list[tuple[float, str, str]] = field(default_factory=list)
-    aside: float | None = None
+    quarantined_at: float | None = None
     left: dict[str, tuple[float, str]] = field(default_factory=dict)
     formers: set[int] = field(default_factory=set)
     failing: set[str] = field(default_factory=set)
@@ -202,17 +202,17 @@ class RecordedRotation:
         """Note that an operator set the version aside for all services, or rolled one back."""
         if service:
             self.left.setdefault(service, (at, command))
-        elif self.aside is None:
-            self.aside = at
+        elif self.quarantined_at is None:
+            self.quarantined_at = at
 
     def _add_rollout_progress(self, record: Record, service: str, at: float) -> None:
         act, former = record.get("act"), record.get("former")
         if act == Event.WISH_DONE:  # an operator lets services have it again
-            self.aside = None
+            self.quarantined_at = None
         elif act == Event.CONVERGED:
             self.converged = True
         elif act == Event.ROLLING:
-            self.aside, self.rolled = None, self.rolled or at
+            self.quarantined_at, self.rolled = None, self.rolled or at
             self.left.pop(service, None)
             if self.good is None and isinstance(former, int):
                 self.formers.add(former)

@@ -55,7 +55,7 @@ def _is_credential_known_invalid(
 ) -> bool:
     """Return whether a credential that is not marked as ended is known not to work."""
     leased = version.leased
-    if leased is None or leased.ended or _database_user_may_outlive_lease(version, world):
+    if leased is None or leased.gone_at or _database_user_may_outlive_lease(version, world):
         return False
     own_role = version.identity.source, leased.role
     if (
@@ -112,6 +112,6 @@ def leases_failing_revocation(
             continue
         lookup = world.vault.generations.get(version.id)
         lease = lookup.lease if lookup else None
-        is_stuck = isinstance(lease, Life) and (lease.failed or lease.ends <= now)
+        is_stuck = isinstance(lease, Life) and (lease.failed or lease.expires_at <= now)
         if is_stuck or _database_user_may_outlive_lease(version, world):
             yield version, hold.message

@@ -157,7 +157,9 @@ def failed_revocation_record(
         version=version.identity.version,
         rotation=version.rotation,
         docker_secret=version.docker_name,
-        asked_by=operator_requester(version.end_asked) if version.end_asked else {"kind": "bridge"},
+        asked_by=operator_requester(version.revocation_request)
+        if version.revocation_request
+        else {"kind": "bridge"},
     )
 
 
@@ -191,7 +193,7 @@ def _requesting_operator(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], view: SwarmView
 ) -> Mapping[str, object] | None:
     """Return the operator whose command an action carries out or results from, if any."""
-    request = view.wishes.get(subject.secret)
+    request = view.operator_requests.get(subject.secret)
     if request is not None and action.reason in _BY_REQUEST:
         # The action carries out the pending request.
         return operator_requester(request)
@@ -222,10 +224,10 @@ def _operator_request_causing_version_change(
 ) -> OperatorRequest | None:
     """Return the command by which services go to a version, or leave a newer one."""
     for version in versions:
-        if version.docker_name == subject.docker_secret and version.asked:
-            return version.asked
+        if version.docker_name == subject.docker_secret and version.operator_request:
+            return version.operator_request
         if version.identity.version > (subject.version or 0) and version.rolled_back:
-            return version.asked
+            return version.operator_request
     return None
 
 
@@ -235,7 +237,9 @@ def _revocation_request(
     """Return the request to revoke a credential at once, even if this action first stores it."""
     if isinstance(action, Annotate) and action.revocation_request:
         return action.revocation_request
-    return next((m.end_asked for m in versions if m.docker_name == subject.docker_secret), None)
+    return next(
+        (m.revocation_request for m in versions if m.docker_name == subject.docker_secret), None
+    )
 
 
 def _rotation_request_causing_action(
@@ -254,8 +258,8 @@ def _requester_of_bridge_rollback_command(version: SecretVersion) -> Mapping[str
     if rollback is None:
         return None
     return (
-        operator_requester(version.asked)
-        if version.asked
+        operator_requester(version.operator_request)
+        if version.operator_request
         else _requester_fields("rollback", "", rollback.why, rollback.at)
     )
 
@@ -436,7 +440,7 @@ def _operator_commands(view: SwarmView) -> dict[tuple[str, object], Mapping[str,
     commands = (
         *(
             (name, operator_requester(request))
-            for name, first in view.wishes.items()
+            for name, first in view.operator_requests.items()
             for request in (first, *first.then)
         ),
         *((name, _requester_fields("pause", p.by, p.why, p.at)) for name, p in view.pauses.items()),

@@ -597,9 +597,9 @@ def _rollout_result_text(rotation: RecordedRotation) -> str:
 
 def _operator_rollback_suffix(rotation: RecordedRotation) -> str:
     """Return who rolled services back from a version, or set it aside while none had to move."""
-    if rotation.aside is not None:
+    if rotation.quarantined_at is not None:
         verb = "rolled back" if rotation.left else "set aside"
-        return f", then {verb} by an operator {_timestamp_or_dash(rotation.aside)}"
+        return f", then {verb} by an operator {_timestamp_or_dash(rotation.quarantined_at)}"
     if not rotation.left:
         return ""
     at, command = min(rotation.left.values())

@@ -80,7 +80,7 @@ class GuardRules:
             return [self._listed[name]]
         # Only Vault knows the paths of a tree, so the source is a stand-in.
         trees = (tree for tree in self._desired.trees if tree.could_produce_name(name))
-        return [tree.secret(name, tree.place.below(name)) for tree in trees]
+        return [tree.secret(name, tree.folder.below(name)) for tree in trees]
 
     # --- Docker secrets and configs --------------------------------------------------------------
 

@@ -297,7 +297,7 @@ def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:
     exited = has_exited(holder.process)
     if not exited and holder.container and holder.age(now) > LEADER_LEASE_TTL / 2:
         exited = task_has_finished(swarm.tasks(), holder.container)
-    return replace(holder, ended=exited)
+    return replace(holder, has_exited=exited)
 
 
 def _parse_lease_holder(config: dict[str, Any] | None) -> LeaderLeaseHolder | None:

@@ -100,8 +100,8 @@ class Loop:
         swarm: A connection to use instead of a new one.
         pulse: The heartbeat that health checks read.
         publish: Called with the report of each cycle of ``run``; must neither block nor raise.
-        unwritten: Evidence for auditors that the previous loop could not write yet.
-        knowledge: The previous loop's latest read of the swarm.
+        pending_evidence: Evidence for auditors that the previous loop could not write yet.
+        last_swarm_read: The previous loop's latest read of the swarm.
         rechecks: Repeats the test logins of ``precheck``; taken over from the previous loop.
 
     Attributes:
@@ -116,10 +116,10 @@ class Loop:
         ttl: float = LEADER_LEASE_TTL,
         vault: Vault | None = None,
         swarm: Swarm | None = None,
-        pulse: Heartbeat | None = None,
+        heartbeat: Heartbeat | None = None,
         publish: Callable[[CycleReport], object] | None = None,
-        unwritten: PendingEvidence | None = None,
-        knowledge: LastSwarmRead | None = None,
+        pending_evidence: PendingEvidence | None = None,
+        last_swarm_read: LastSwarmRead | None = None,
         rechecks: PeriodicLoginChecks | None = None,
     ) -> None:
         add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
@@ -133,12 +133,12 @@ class Loop:
         )
         self._cancellation = self._wiring.cancellation
         self._reconciler = Reconciler(
-            configuration, self._wiring, self._clock, log, unwritten, knowledge
+            configuration, self._wiring, self._clock, log, pending_evidence, last_swarm_read
         )
         self._outages = self._reconciler.outages
         self._lifecycle = LifecycleLog(log)
         self._wakeup = Wakeup()
-        self._heartbeat = pulse or Heartbeat(self._clock.boot)
+        self._heartbeat = heartbeat or Heartbeat(self._clock.boot)
         self._heartbeat.track_progress(
             lambda: self._wiring.cycle_cancellation.progress, self._outages.outage
         )
@@ -304,7 +304,7 @@ class Loop:
         )
         report = self._cycle_report(step, began)
         if step is not None:
-            report = replace(report, credential_ends=self._cached_credential_expiry(step.world))
+            report = replace(report, login_expires_at=self._cached_credential_expiry(step.world))
         self._publish(report)
         return pause
 
@@ -314,7 +314,7 @@ class Loop:
             at=self._clock(),
             took=self._clock.boot() - began,
             leader=self.leader,
-            trouble=error,
+            error=error,
             holder=self._wiring.lead.holder,
             world=step.world if step else None,
             plan=step.plan if step else None,

@@ -202,13 +202,13 @@ class SwarmOutageMonitor:
     def __init__(
         self,
         desired: Desired,
-        knowledge: LastSwarmRead,
+        last_swarm_read: LastSwarmRead,
         silent_since: Callable[[], float | None],
         clock: Clock,
         log: Log,
     ) -> None:
         self._desired = desired
-        self._last_swarm_read = knowledge
+        self._last_swarm_read = last_swarm_read
         self._silent_since = silent_since
         self._clock = clock
         self._log = log

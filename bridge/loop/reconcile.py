@@ -78,8 +78,8 @@ class Reconciler:
     Args:
         clock: Supplies seconds since the epoch, and detects when the wall clock was set.
         log: A structlog logger.
-        unwritten: Evidence for auditors that the previous reconciler could not write yet.
-        knowledge: The previous reconciler's latest read of the swarm.
+        pending_evidence: Evidence for auditors that the previous reconciler could not write yet.
+        last_swarm_read: The previous reconciler's latest read of the swarm.
 
     Attributes:
         observer: Reads Vault and the swarm.
@@ -94,8 +94,8 @@ class Reconciler:
         wiring: Wiring,
         clock: Clock,
         log: Log,
-        unwritten: PendingEvidence | None = None,
-        knowledge: LastSwarmRead | None = None,
+        pending_evidence: PendingEvidence | None = None,
+        last_swarm_read: LastSwarmRead | None = None,
     ) -> None:
         self._desired = configuration.desired
         self._wiring = wiring
@@ -111,14 +111,14 @@ class Reconciler:
             signer=wiring.vault.transit if audit and audit.transit else None,
             log=log,
             clock=clock,
-            unwritten=unwritten,
+            pending_evidence=pending_evidence,
         )
         self.observer = Observer(configuration, wiring, clock)
         self._planning = CyclePlanner(self._desired, self.observer, clock)
         self._requests = VaultRequestHandler(configuration, wiring, clock, log)
         self._standby_check = StandBy(wiring.vault, wiring.swarm)
         self.outages = SwarmOutageMonitor(
-            self._desired, knowledge or LastSwarmRead(), wiring.silent_since, clock, log
+            self._desired, last_swarm_read or LastSwarmRead(), wiring.silent_since, clock, log
         )
         self.memory = Memory()
         self._reviewed: PlanFile | None = None
@@ -132,10 +132,10 @@ class Reconciler:
             CacheInvalidatingSwarm(wiring.swarm, self.observer.swarm.cache),
             instance=self._desired.instance,
             secrets=self._desired.secrets,
-            look=self.observer.swarm.recent_or_new_full_read,
+            read_swarm=self.observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.renew_before_irreversible_write,
             whole=wiring.cancellation.with_grace_period,
-            tell=self._record_outcome,
+            on_outcome=self._record_outcome,
             clock=clock.boot,
             writes=self._writes,
             rechecks=wiring.rechecks,
@@ -429,7 +429,7 @@ class Reconciler:
         stored_refusals, instance = world.swarm.refusals, self._desired.instance
         unchecked = {c.name: c.unchecked for c in plan.conditions if c.unchecked}
         with suppress(SwarmError):
-            self._wiring.lease.store_vault_errors(plan.seen, unchecked)
+            self._wiring.lease.store_vault_errors(plan.vault_errors, unchecked)
             if world.swarm.has_state:
                 store_refused_writes(self._wiring.swarm, instance, stored_refusals, plan.refusals)
 

@@ -212,7 +212,11 @@ class Observer:
         because an operator often runs a command just after a write to Vault that no poll has seen
         yet.
         """
-        commands = {*swarm.wishes.items(), *swarm.approvals.items(), *swarm.resumed.items()}
+        commands = {
+            *swarm.operator_requests.items(),
+            *swarm.approvals.items(),
+            *swarm.resumed.items(),
+        }
         names = {name for name, _ in commands - self._commands}
         self._commands = commands
         if not names:

@@ -111,7 +111,7 @@ def adoptable_secrets(
     configured = {secret.name: secret for secret in desired.secrets}
     if not desired.trees:
         return configured
-    lists = read_vault_view(vault, ReadUnits([tree.place for tree in desired.trees]), now)
+    lists = read_vault_view(vault, ReadUnits([tree.folder for tree in desired.trees]), now)
     hand_made = (s for s in view.secrets if view.may_be_adopted(s.id, desired.instance))
     wanted = set(names) or {name for s in hand_made for name in hand_made_base_names(s.name)}
     grown = expand_trees(desired, World(lists, view), wanted)
@@ -257,7 +257,7 @@ def _current_and_readable_versions(
     vault: Vault, source: Source, now: float
 ) -> tuple[Identity, tuple[Identity, ...]]:
     """Return Vault's current version, and all that can be read, newest first."""
-    document = kind_of(source).look(vault, source, patient=True)
+    document = kind_of(source).read_metadata(vault, source, with_retries=True)
     _, current = source.current(document, now)
     if isinstance(current, Identity):
         return current, source.versions(document, now)

@@ -38,7 +38,11 @@ def forecast_adoption(
     """Return what follows if ``requests`` are written; they are given by the secret's name."""
     # The write creates the state config. If that was lost, all secrets stay held.
     has_state = not world.swarm.has_lost_state_config(desired.instance)
-    swarm = replace(world.swarm, wishes={**world.swarm.wishes, **requests}, has_state=has_state)
+    swarm = replace(
+        world.swarm,
+        operator_requests={**world.swarm.operator_requests, **requests},
+        has_state=has_state,
+    )
     world, memory = replace(world, swarm=swarm), Memory()
     forecast = forecast_changes(desired, world, decide(desired, world, memory, now), memory, now)
     updated = (swarm.service_by_id[c.id] for c in forecast.changes if c.kind == ChangeKind.ROLL)

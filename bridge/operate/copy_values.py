@@ -76,7 +76,7 @@ class _FieldToCopy:
 
 def require_kv2(vault: Vault, source: Source) -> None:
     """Raise ``CannotAdopt`` unless the mount is known to be KV v2; version 1 ignores ``cas``."""
-    mount, engine = mount_and_engine_type_of(vault.session, f"{source.mount}/{source.place}")
+    mount, engine = mount_and_engine_type_of(vault.session, f"{source.mount}/{source.vault_path}")
     if (mount, engine) == (source.mount, "kv2"):
         return
     if engine in ("kv1", "generic"):
@@ -101,7 +101,7 @@ def require_kv2(vault: Vault, source: Source) -> None:
 def auto_deletion_warning(vault: Vault, source: Source, now: float) -> str | None:
     """Return a warning if Vault will delete a path's value by itself; None if that is unknown."""
     with suppress(VaultError, HttpError, *PARSE_ERRORS):
-        if metadata := KvDocumentStore(vault.session, source.mount).metadata(source.place):
+        if metadata := KvDocumentStore(vault.session, source.mount).metadata(source.vault_path):
             return warning_if_deletion_is_scheduled(source, parse_kv_metadata(metadata), now)
         # In a dry run there is no version yet, so only the mount's settings show it.
         settings = data_of(vault.session.read(f"{quote(source.mount)}/config"))
@@ -136,11 +136,11 @@ class SwarmToVaultCopier:
         documents = KvDocumentStore(self.vault.session, source.mount)
         try:
             # A deleted version keeps its metadata, so such a path counts as existing too.
-            if not documents.metadata(source.place):
+            if not documents.metadata(source.vault_path):
                 # The other writer may be this very request, repeated after a lost answer (I13).
                 with suppress(CheckAndSetFailed):
                     return list(self._create_vault_path(documents, source, values))
-            fields = documents.read(source.place).data
+            fields = documents.read(source.vault_path).data
         except VaultRefused as error:
             return [CopyOutcome(value, CopyResult.LEFT, str(error)) for value in values]
         return [self._compare_with_existing_path(value, fields) for value in values]
@@ -159,7 +159,7 @@ class SwarmToVaultCopier:
         texts = _merge_texts_by_field_name(fields, values)
         missing = ", ".join(field.value.docker.name for field in fields if field.obstacle)
         if texts and not missing and not self.dry_run:
-            documents.write(source.place, texts, cas=0)
+            documents.write(source.vault_path, texts, cas=0)
 
         for field in fields:
             if missing:

@@ -199,7 +199,9 @@ def _snapshot_for_configuration(
     view = replace(
         view,
         paths={source: view.paths[source] for source in sources},
-        asked={source: at for source in sources if (at := view.asked.get(source)) is not None},
+        query_times={
+            source: at for source in sources if (at := view.query_times.get(source)) is not None
+        },
     )
     return replace(completed, view=view.with_former_roles(roles))
 
@@ -218,9 +220,11 @@ def _with_missing_sources_from_vault(
     if missing:
         own_view = read_vault(missing)
         view = replace(
-            view, paths={**view.paths, **own_view.paths}, asked={**view.asked, **own_view.asked}
+            view,
+            paths={**view.paths, **own_view.paths},
+            query_times={**view.query_times, **own_view.query_times},
         )
-    return replace(snapshot, view=view, asked=snapshot.asked + len(missing))
+    return replace(snapshot, view=view, extra_reads=snapshot.extra_reads + len(missing))
 
 
 def _snapshot_compatibility_fields(settings: VaultSettings) -> dict[str, str]:

@@ -67,7 +67,7 @@ def wait_for_request(
     clock: Callable[[], float] | None = None,
     until: WaitUntil = WaitUntil.ROLLED,
     afresh: bool = False,
-    tell: Callable[[str], object] = lambda _: None,
+    show_progress: Callable[[str], object] = lambda _: None,
     show: Callable[[CycleReport], object] = lambda _: None,
     expected: Sequence[ExpectedVersion] = (),
     outlasts_rollouts: bool = False,
@@ -79,7 +79,7 @@ def wait_for_request(
         until: ``ENDED`` also waits until the former credentials are no longer valid.
         afresh: Also wait for the next generation of a leased credential, if one is due. Only the
             bridge knows that, so nothing must happen for ``ISSUE_WAIT_SECONDS`` seconds.
-        tell: Called with a progress message whenever there is something new to wait for.
+        show_progress: Called with a progress message whenever there is something new to wait for.
         show: Called with a report after each read of the swarm.
         expected: Versions that must be mirrored first.
         outlasts_rollouts: Whether the timeout starts anew while a service rolls or bakes.
@@ -93,7 +93,7 @@ def wait_for_request(
     memory = Memory()
     deadline = wait.since + timeout
     while True:
-        view, holder = _read_swarm(swarm, desired, clock, deadline, tell)
+        view, holder = _read_swarm(swarm, desired, clock, deadline, show_progress)
         request = _pending_request(name, view)
         now = clock()
         # Vault's errors are no result of the command, and an unread role would hide the real one.
@@ -109,7 +109,7 @@ def wait_for_request(
             return plan
         waiting = wait.with_cause_of_delay(waiting, request, plan, world, holder)
         if not waiting.parts <= wait.announced:
-            tell(f"Waiting for {waiting.text}.")
+            show_progress(f"Waiting for {waiting.text}.")
         wait.announced |= waiting.parts
         if outlasts_rollouts and _is_rollout_advancing(plan, name):
             deadline = now + timeout
@@ -159,7 +159,7 @@ def _pending_work_for_missing_version(
         if not each.is_newer_than_all(view.versions_of(instance, each.secret)):
             continue
         text = f"version {each.version} of {each.secret}"
-        if cause := each.why_unusable(view, holder.seen if holder else {}):
+        if cause := each.why_unusable(view, holder.vault_errors if holder else {}):
             hint = f"`vault-bridge status {each.secret}` gives the next steps"
             raise RequestTimedOut(f"{text} is not mirrored: {cause}", hint=hint)
         return PendingWork(text, frozenset({text})).with_delay_reason(
@@ -247,7 +247,7 @@ class _CommandWaitState:
                 static roles to get different users, which takes longer than any timeout.
         """
         view, now = world.swarm, world.vault.as_of
-        unreadable = holder.seen if holder and holder.is_unexpired(now) else None
+        unreadable = holder.vault_errors if holder and holder.is_unexpired(now) else None
         self._led_at = self._led_at if unreadable is None else now
         if now - self._led_at > LEADER_LEASE_TTL:  # until then another bridge may take over
             message = f"no bridge is running, and {self._name or 'this'} waits for {waiting.text}"
@@ -270,8 +270,10 @@ def _pending_request(name: str, view: SwarmView) -> OperatorRequest | None:
     Raises:
         RequestRefused: The bridge refused the request.
     """
-    resumed = (n for n, pending in view.wishes.items() if pending.do == RequestCommand.RESUME)
-    request = view.wishes.get(name or next(resumed, ""))
+    resumed = (
+        n for n, pending in view.operator_requests.items() if pending.do == RequestCommand.RESUME
+    )
+    request = view.operator_requests.get(name or next(resumed, ""))
     if request and request.refused:
         hint = f"`vault-bridge status {name}` gives the next steps" if name else ""
         raise RequestRefused(f"{request.do} of {name}: {request.refused}", hint=hint)

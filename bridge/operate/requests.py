@@ -191,7 +191,9 @@ class Operator:
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
         put |= {
-            f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
+            f"{REQUEST_PREFIX}{n}": merge_with_pending(
+                request, view.operator_requests.get(n)
+            ).write()
             for n in effect.released
         }
         if view.has_lost_state_config(self._desired.instance):
@@ -266,7 +268,7 @@ class Operator:
         unmirrored = unmirrored_vault_versions(document, versions)
         is_unchecked = path is not None and document is None
         has_new_value = bool(unmirrored) and not fresh.is_unchanged
-        pending = view.wishes.get(name)
+        pending = view.operator_requests.get(name)
 
         until = self._rollback_cutoff_for_vault_writes(fresh, unmirrored, is_unchecked=is_unchecked)
         request = self._build_request(RequestCommand.ROLLBACK, why, written_until=until)
@@ -342,7 +344,9 @@ class Operator:
             lines += command_warnings(each, request, versions, view, spelling=self._spelling)
         # One write, so that no cycle sees only some of them.
         put = {
-            f"{REQUEST_PREFIX}{n}": merge_with_pending(request, view.wishes.get(n)).write()
+            f"{REQUEST_PREFIX}{n}": merge_with_pending(
+                request, view.operator_requests.get(n)
+            ).write()
             for n in by_secret
         }
         return self._format_reply(
@@ -623,7 +627,7 @@ class Operator:
             raise RequestRefused(f"{name} is in the configuration: take it out there first")
         view = self._read_swarm()
         request = self._build_request(RequestCommand.FORGET, why)
-        afterwards = replace(view, wishes={**view.wishes, name: request})
+        afterwards = replace(view, operator_requests={**view.operator_requests, name: request})
         if any(secret.name == name for secret in self._desired_secrets(afterwards)):
             raise RequestRefused(
                 f"services ask for {name} or refer to it: take it out of them first"
@@ -738,7 +742,9 @@ class Operator:
     ) -> str:
         """Write a request in place of a pending one; return the text to print, with cautions."""
         put = {
-            f"{REQUEST_PREFIX}{name}": merge_with_pending(request, view.wishes.get(name)).write()
+            f"{REQUEST_PREFIX}{name}": merge_with_pending(
+                request, view.operator_requests.get(name)
+            ).write()
         }
         warnings = self._write_labels_and_pause_all_if_state_lost(view, put)
         effects = command_warnings(name, request, versions, view, spelling=self._spelling)
@@ -850,9 +856,11 @@ def _credentials_that_outlast_forget(
     """Yield sentences on the credentials that the bridge cannot revoke."""
     for version in versions:
         source, leased = version.identity.source, version.leased
-        if leased is None or leased.ended:
+        if leased is None or leased.gone_at:
             continue
-        if source.ending == InvalidatedBy.ROTATION and not view.is_credential_shared(version.id):
+        if source.invalidation == InvalidatedBy.ROTATION and not view.is_credential_shared(
+            version.id
+        ):
             rotate = encode.shell(
                 "vault", "write", "-f", f"{source.mount}/rotate-role/{leased.role}"
             )

@@ -84,7 +84,7 @@ class HttpSink:
         _, leader_report = self._latest
         if report.leads:
             leader_report = report
-        elif not report.trouble:
+        elif not report.error:
             leader_report = None
         self._latest = report, leader_report
         if self._metrics is not None:
@@ -119,7 +119,7 @@ class HttpSink:
             vitals=vitals,
             age=age,
             report=report,
-            seen=leader_report,
+            last_report=leader_report,
             refused=self._heartbeat.config_errors,
             query=query,
             accept=accept,

@@ -43,7 +43,9 @@ def print_each_finding(findings: Iterable[Finding], console: Console) -> None:
     for finding in findings:
         head, *verbatim = map(encode.line, re.split(r"\n(?= )", finding.message))
         location = (
-            "{}:{}: ".format(*finding.place) if finding.place and finding.level != Level.OK else ""
+            "{}:{}: ".format(*finding.location)
+            if finding.location and finding.level != Level.OK
+            else ""
         )
         text = encode.line(f"{location}{finding.where}: {head}")
         first, *rest = wrapped(text, console.width - _WIDTH) if console.is_terminal else [text]

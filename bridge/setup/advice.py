@@ -46,7 +46,7 @@ def rollout_safety_advice(
     service: Json,
     image: Json | None,
     *,
-    looked: bool = True,
+    was_image_inspected: bool = True,
     tasks: int = 0,
     timeout: float = inf,
     aliases: Sequence[str] = (),
@@ -59,7 +59,8 @@ def rollout_safety_advice(
     Args:
         service: As the engine lists it.
         image: Its image, as the engine inspects it; None if this engine does not have it.
-        looked: Whether the image was inspected at all. If not, it may have a health check.
+        was_image_inspected: Whether the image was inspected at all. If not, it may have a health
+            check.
         tasks: How many tasks it has, if it is a global service.
         timeout: ``rollout.timeout`` in seconds.
         aliases: The aliases that its stack's file may name for it.
@@ -88,7 +89,7 @@ def rollout_safety_advice(
         yield RolloutWarning.of(
             "a rotation interrupts it", f"a rotation interrupts it, because {downtime}"
         )
-    if looked:
+    if was_image_inspected:
         yield from _missing_health_check_advice(
             spec["TaskTemplate"].get("ContainerSpec") or {}, image, start_first
         )

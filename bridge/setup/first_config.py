@@ -32,14 +32,14 @@ class InitialSecret:
     """A secret of the configuration.
 
     Attributes:
-        place: Its path in KV, or the role of the database engine.
+        vault_path: Its path in KV, or the role of the database engine.
         field: The field of the path; empty for all of them as JSON.
         services: The services that get it.
         files: Known fields of the file in some of them, as the configuration writes them.
     """
 
     name: str
-    place: str
+    vault_path: str
     field: str = ""
     services: tuple[str, ...] = ()
     files: Mapping[str, Mapping[str, str]] = made_by(default_factory=dict)
@@ -220,7 +220,9 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
     yield "secrets:                    # NAME becomes the Docker secrets NAME_v1, NAME_v2, ..."
     for secret in answers.secrets:
         field = f", field: {yaml_scalar(secret.field)}" if secret.field else ""
-        source = f"mount: {yaml_scalar(answers.mount)}, path: {yaml_scalar(secret.place)}{field}"
+        source = (
+            f"mount: {yaml_scalar(answers.mount)}, path: {yaml_scalar(secret.vault_path)}{field}"
+        )
         yield f"  {yaml_scalar(secret.name)}:"
         yield f"    kv: {{{source}}}"
         if not secret.field:
@@ -228,7 +230,9 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
         yield from _alias_lines(secret, answers)
         yield from _service_lines(secret)
     for secret in answers.databases:
-        source = f"mount: {yaml_scalar(answers.database_mount)}, role: {yaml_scalar(secret.place)}"
+        source = (
+            f"mount: {yaml_scalar(answers.database_mount)}, role: {yaml_scalar(secret.vault_path)}"
+        )
         yield f"  {yaml_scalar(secret.name)}:"
         yield f"    database: {{{source}}}   # each rotation creates a new database user"
         yield "    # lease: {rotate_before: 33%, grace: 30s}"

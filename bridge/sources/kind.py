@@ -113,18 +113,18 @@ class Kind(ABC, Generic[S, M]):
 
     Attributes:
         describes: Description of the key, for the schema and the reference.
-        noun: The ``Source`` type of this kind.
+        source_type: The ``Source`` type of this kind.
         section: The model of the section below the key.
     """
 
     describes: ClassVar[str]
-    noun: ClassVar[type[Source]]
+    source_type: ClassVar[type[Source]]
     section: ClassVar[type[Model]]
 
     @property
     def key(self) -> str:
         """The configuration key of this kind, taken from its source type."""
-        return self.noun.key
+        return self.source_type.key
 
     # --- the configuration ------------------------------------------------------------------------
 
@@ -137,7 +137,7 @@ class Kind(ABC, Generic[S, M]):
         del section, namespace
         return {}
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield the errors between the keys of one secret of this kind.
@@ -161,11 +161,11 @@ class Kind(ABC, Generic[S, M]):
     # --- Vault ------------------------------------------------------------------------------------
 
     @abstractmethod
-    def look(self, vault: Vault, source: S, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: S, *, with_retries: bool) -> Document:
         """Read a source's metadata from Vault, without any secret value.
 
         Args:
-            patient: Whether to retry after transient errors.
+            with_retries: Whether to retry after transient errors.
 
         Raises:
             VaultUnreachable, LoginRefused, VaultRefused: As ``Vault`` does.
@@ -175,12 +175,14 @@ class Kind(ABC, Generic[S, M]):
     def folder(self, source: S) -> Folder | None:
         """Return the folder whose documents one request can return; None if there is none.
 
-        Sources of one folder are then read by ``look_together``.
+        Sources of one folder are then read by ``read_metadata_together``.
         """
         del source
         return None
 
-    def look_together(self, vault: Vault, unit: ReadUnit, *, patient: bool) -> BatchResult:
+    def read_metadata_together(
+        self, vault: Vault, unit: ReadUnit, *, with_retries: bool
+    ) -> BatchResult:
         """Read the metadata of several sources in one folder, with one or a few requests.
 
         Returns:
@@ -188,12 +190,12 @@ class Kind(ABC, Generic[S, M]):
             Or the reason why the folder cannot be listed.
 
         Raises:
-            VaultUnreachable, LoginRefused: As ``look``.
+            VaultUnreachable, LoginRefused: As ``read_metadata``.
         """
         raise NotImplementedError
 
     def folder_rules(self, folder: Folder) -> tuple[Rule, ...]:
-        """Return the rules for ``look_together``; without them, sources are read one by one."""
+        """Return the rules for ``read_metadata_together``; None to read sources one by one."""
         del folder
         return ()
 
@@ -283,10 +285,10 @@ class Kind(ABC, Generic[S, M]):
         return ()
 
     def check(
-        self, vault: Vault, source: S, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: S, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
-        """Yield the findings about a source; ``seen`` is the document that ``look`` returned."""
-        del vault, source, seen, desired, now
+        """Yield the findings about a source; ``document`` comes from ``read_metadata``."""
+        del vault, source, document, desired, now
         yield from ()
 
 
@@ -296,5 +298,5 @@ AnyKind = Kind[Any, Any]
 def config_keys_of(source: Source, desired: Desired) -> str:
     """Return the keys of the secrets and trees with this source, for findings."""
     keys = [f"secrets.{s.name}" for s in desired.secrets if s.source == source]
-    keys += [f"trees.{n}" for n, tree in enumerate(desired.trees) if tree.place == source]
+    keys += [f"trees.{n}" for n, tree in enumerate(desired.trees) if tree.folder == source]
     return ", ".join(keys)

@@ -22,6 +22,6 @@ def kind_of(source: Source) -> AnyKind:
         KeyError: No kind has this source type.
     """
     for kind in (*KINDS, *TREES):
-        if isinstance(source, kind.noun):
+        if isinstance(source, kind.source_type):
             return kind
     raise KeyError(type(source).__name__)

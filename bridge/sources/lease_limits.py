@@ -42,7 +42,7 @@ def _mount_of(source: Source) -> str:
     if not source.has_lease:
         return source.mount
     # The path is MOUNT/creds/ROLE. The ``mount`` of a `leased` one is only its first segment.
-    return f"{source.mount}/{source.place}".rsplit("/", 2)[0]
+    return f"{source.mount}/{source.vault_path}".rsplit("/", 2)[0]
 
 
 def custody_token_ttl_limits(vault: Vault) -> list[TtlLimit]:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 class LeasingKind(Kind[S, M]):
     """A kind that sends ``Source.request`` with a custody token of its own for each generation."""
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield an error if the login cannot create custody tokens."""
@@ -56,5 +56,5 @@ class LeasingKind(Kind[S, M]):
         """Return the rules for a custody token: only to create a credential."""
         method, data = source.request
         capability = "read" if method == "GET" else "update"
-        api_path = f"{source.mount}/{source.place}"
+        api_path = f"{source.mount}/{source.vault_path}"
         return (Rule(api_path, (capability,), "issue a credential", tuple(sorted(data))),)

@@ -44,7 +44,7 @@ def group_into_read_units(sources: Iterable[Source]) -> tuple[ReadUnit, ...]:
             units += (ReadUnit((source,)) for source in members)
             continue
         # A large folder is split into units of equal size.
-        ordered = sorted(members, key=lambda source: source.place)
+        ordered = sorted(members, key=lambda source: source.vault_path)
         parts = ceil(len(ordered) / MAX_SOURCES_PER_UNIT)
         bounds = [len(ordered) * number // parts for number in range(parts + 1)]
         units += (ReadUnit(tuple(ordered[start:end]), folder) for start, end in pairwise(bounds))

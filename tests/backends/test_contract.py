@@ -39,7 +39,7 @@ def scene(request, lab, database, proxies, stage) -> Scene:
 
 
 def test_no_kind_is_left_out() -> None:
-    assert {kind.noun.key for kind in kinds.KINDS} <= KINDS.keys()
+    assert {kind.source_type.key for kind in kinds.KINDS} <= KINDS.keys()
 
 
 def test_kind_survives_a_crash_a_failed_rollout_and_an_outage(

@@ -66,7 +66,7 @@ REQUESTS = [
 
 def _gets_its_names(lab, source):
     try:
-        answer = lab.vault.put(f"{source.mount}/{source.place}", **source.request[1])
+        answer = lab.vault.put(f"{source.mount}/{source.vault_path}", **source.request[1])
     except HTTPError:
         return False
     certificate = x509.load_pem_x509_certificate(answer["data"]["certificate"].encode())

@@ -56,7 +56,7 @@ def swarm_of(size: Size) -> tuple[Desired, World, float]:
         held.setdefault(home, []).append(f"{name}_v2")
     services = [service_of(name, *held[name], desired_tasks=size.tasks) for name in held]
     tasks = [
-        task_of(service, *held[service.name], number=number, seen=NOW - 5000)
+        task_of(service, *held[service.name], number=number, state_at=NOW - 5000)
         for service in services
         for number in range(size.tasks)
     ]

@@ -21,7 +21,8 @@ def view_of(folder):
 def values_of(view):
     """Return the values read from each object, without the names that the code has for them."""
     parts = {m.docker_name: m for m in view.versions}
-    parts |= {name: getattr(view, name) for name in ("verdicts", "wishes", "pauses", "audit")}
+    parts |= {name: getattr(view, name) for name in ("verdicts", "pauses", "audit")}
+    parts["wishes"] = view.operator_requests  # the key that the releases' recordings have
     # Releases without aliases and requests in Vault get no entries for them.
     parts |= {f"alias {alias.name}": alias for alias in view.alias_by_id.values()}
     if view.vault_requests.path:

@@ -78,7 +78,7 @@ class LeaseSide(ABC):
 
     def left(self, life: Life) -> float:
         """Return the remaining seconds, rounded."""
-        return round(life.ends - self.now())
+        return round(life.expires_at - self.now())
 
     @abstractmethod
     def now(self) -> float:

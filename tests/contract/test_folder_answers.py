@@ -107,17 +107,17 @@ def test_unlistable_folder_falls_back_to_single_reads(
     """Nothing is concluded about any path, and each can still be read individually."""
     server.reply = replies(reply)
     folder_unit = unit()
-    assert read_unit(vault, folder_unit, patient=False) == why
+    assert read_unit(vault, folder_unit, with_retries=False) == why
     assert not folder_unit.pages
     for source in folder_unit:
-        assert isinstance(read_unit(vault, ReadUnit((source,)), patient=False), dict)
+        assert isinstance(read_unit(vault, ReadUnit((source,)), with_retries=False), dict)
 
 
 def test_vault_outage_makes_the_whole_unit_unreadable(server: ScriptedServer, vault: Vault) -> None:
     """At most one path is read in addition."""
     away = Reply(503, {"errors": ["Vault is sealed"]}, {"Retry-After": "7"})
     server.reply = replies(away, away)
-    documents = read_unit(vault, unit(), patient=False)
+    documents = read_unit(vault, unit(), with_retries=False)
     assert isinstance(documents, dict)
     assert len(documents) == len(NAMES)
     for document in documents.values():
@@ -129,7 +129,7 @@ def test_vault_outage_makes_the_whole_unit_unreadable(server: ScriptedServer, va
 def test_dead_token_makes_the_whole_unit_refused(server: ScriptedServer, vault: Vault) -> None:
     denied = Reply(403, {"errors": ["permission denied"]})
     server.reply = replies(denied, denied)
-    documents = read_unit(vault, unit(), patient=False)
+    documents = read_unit(vault, unit(), with_retries=False)
     assert isinstance(documents, dict)
     reasons = {
         document.reason for document in documents.values() if isinstance(document, Unreadable)
@@ -159,9 +159,9 @@ def test_malformed_document_is_read_individually(
         folder_unit = unit()
         for _ in range(2):
             server.requests.clear()
-            documents = read_unit(vault, folder_unit, patient=False)
+            documents = read_unit(vault, folder_unit, with_retries=False)
             assert isinstance(documents, dict)
-            kinds = {source.place: type(document) for source, document in documents.items()}
+            kinds = {source.vault_path: type(document) for source, document in documents.items()}
             others = dict.fromkeys(("shop/a", "shop/c", "shop/d"), KvDocument)
             assert kinds == others | {"shop/b": expected}
             assert [r.path for r in server.requests_to("/metadata/")] == [
@@ -177,7 +177,7 @@ def test_server_that_ignores_paging_is_queried_once(
         monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", page)
         server.requests.clear()
         server.reply = replies(Reply(200, {"data": LISTED}))
-        documents = read_unit(vault, unit(), patient=False)
+        documents = read_unit(vault, unit(), with_retries=False)
         assert isinstance(documents, dict)
         assert len(documents) == len(NAMES)
         assert len(server.requests_to(LIST)) == 1
@@ -189,7 +189,7 @@ def test_listing_that_never_advances_is_abandoned(
     monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", 2)
     first = {"keys": ["a", "b"], "key_info": {"a": RAW, "b": RAW}}
     server.reply = replies(Reply(200, {"data": first}))
-    assert read_unit(vault, unit(), patient=False) == UnbatchedReason.COSTLIER
+    assert read_unit(vault, unit(), with_retries=False) == UnbatchedReason.COSTLIER
     assert len(server.requests_to(LIST)) == 2
 
 
@@ -201,21 +201,21 @@ def test_request_id_does_not_count_as_a_change(server: ScriptedServer, vault: Va
 
     server.reply = replies(listed)
     folder_unit = unit()
-    read_unit(vault, folder_unit, patient=False)
+    read_unit(vault, folder_unit, with_retries=False)
     (before,) = folder_unit.pages.values()
-    read_unit(vault, folder_unit, patient=False)
+    read_unit(vault, folder_unit, with_retries=False)
     (same,) = folder_unit.pages.values()
     assert same is before
     changed = LISTED | {"key_info": LISTED["key_info"] | {"d": RAW | {"current_version": 2}}}
     server.reply = replies(Reply(200, {"request_id": "7", "data": changed}))
-    documents = read_unit(vault, folder_unit, patient=False)
+    documents = read_unit(vault, folder_unit, with_retries=False)
     assert isinstance(documents, dict)
     assert [document.current for document in documents.values()] == [1, 1, 1, 2]
 
 
 def test_listing_starts_just_before_the_first_name(server: ScriptedServer, vault: Vault) -> None:
     server.reply = replies(Reply(200, {"data": LISTED}))
-    read_unit(vault, unit(), patient=False)
+    read_unit(vault, unit(), with_retries=False)
     (request,) = server.requests_to(LIST)
     query = parse_qs(urlsplit(request.path).query)
     assert query["list"] == ["true"]

@@ -59,14 +59,14 @@ class FolderSide(ABC):
 
     def read_unit(self, unit: ReadUnit) -> Mapping[str, Document | Unreadable]:
         """Read a unit, and return its documents by path."""
-        documents = read_unit(self.client, unit, patient=True)
+        documents = read_unit(self.client, unit, with_retries=True)
         assert not isinstance(documents, UnbatchedReason), documents
-        return {source.place: document for source, document in documents.items()}
+        return {source.vault_path: document for source, document in documents.items()}
 
     def read_path(self, path: str) -> Document | Unreadable:
         """Read one path individually."""
         unit = ReadUnit((KvPath("", self.mount, path),))
-        documents = read_unit(self.client, unit, patient=True)
+        documents = read_unit(self.client, unit, with_retries=True)
         assert not isinstance(documents, UnbatchedReason)
         return documents[unit.sources[0]]
 
@@ -129,7 +129,9 @@ class RealFolders(FolderSide):
         super().__init__(self.session(server.token), mount)
         server.mount_kv(mount)
         self.write("probe/a", "probe/b", "probe/c")
-        probe = read_unit(self.client, self.unit("probe/a", "probe/b", "probe/c"), patient=True)
+        probe = read_unit(
+            self.client, self.unit("probe/a", "probe/b", "probe/c"), with_retries=True
+        )
         if probe == UnbatchedReason.NOT_OFFERED:
             self.close()
             pytest.skip("this Vault lists no metadata of folders")
@@ -216,7 +218,7 @@ def test_each_folder_has_a_list_of_its_own(side: FolderSide) -> None:
     units = group_into_read_units(KvPath("", side.mount, path) for path in paths)
     assert len(units) == 3
     for unit in units:
-        assert set(side.read_unit(unit)) == {source.place for source in unit}
+        assert set(side.read_unit(unit)) == {source.vault_path for source in unit}
 
 
 def test_listing_reports_deleted_and_destroyed_versions(side: FolderSide) -> None:
@@ -253,7 +255,7 @@ def test_next_listing_differs_only_by_the_new_version(side: FolderSide) -> None:
 def test_listing_with_at_most_one_path_is_costlier(side: FolderSide, written: list[str]) -> None:
     side.write(*written)
     unit = side.unit("apps/a", "apps/b", "apps/c")
-    assert read_unit(side.client, unit, patient=True) == UnbatchedReason.COSTLIER
+    assert read_unit(side.client, unit, with_retries=True) == UnbatchedReason.COSTLIER
 
 
 # --- the real server ------------------------------------------------------------------------------
@@ -314,7 +316,7 @@ def test_paging_skips_unwanted_names(real: RealFolders, monkeypatch: pytest.Monk
 def test_few_paths_among_many_are_cheaper_to_read_individually(real: RealFolders) -> None:
     wanted = ["apps/a00", "apps/a40", "apps/a79"]
     real.write(*(f"apps/a{number:02d}" for number in range(80)))
-    assert read_unit(real.client, real.unit(*wanted), patient=True) == UnbatchedReason.COSTLIER
+    assert read_unit(real.client, real.unit(*wanted), with_retries=True) == UnbatchedReason.COSTLIER
     assert len(real.take_listings()) == 1
 
 
@@ -323,7 +325,7 @@ def test_printed_rule_grants_exactly_one_folder(real: RealFolders) -> None:
     paths = ["", "apps/", "apps/deep/"]
     units = [real.unit(*(folder + name for name in "abc")) for folder in paths]
     for unit in units:
-        real.write(*(source.place for source in unit))
+        real.write(*(source.vault_path for source in unit))
     everything = [(real.mount, "metadata", "read"), ("auth/token", "lookup-self", "read")]
     read = "\n".join(f'path "{a}/{b}*" {{ capabilities = ["{c}"] }}' for a, b, c in everything)
     policy = f"{real.mount}-folders"
@@ -333,7 +335,7 @@ def test_printed_rule_grants_exactly_one_folder(real: RealFolders) -> None:
         real.server.policy(policy, f"{read}\n{rule.hcl}")
         client = real.session(real.server.make_token(policy))
         for number, other in enumerate(units):
-            documents = read_unit(client, other, patient=True)
+            documents = read_unit(client, other, with_retries=True)
             if number == granted:
                 assert not isinstance(documents, UnbatchedReason)
                 assert set(documents) == set(other)
@@ -358,13 +360,13 @@ def test_folder_in_a_namespace_is_listed(real: RealFolders) -> None:
             real.server.write(mount, f"apps/{name}", password="x")
         (unit,) = group_into_read_units(KvPath(namespace, "kv", f"apps/{name}") for name in "abc")
         client = real.session(real.server.token, namespace)
-        documents = read_unit(client, unit, patient=True)
+        documents = read_unit(client, unit, with_retries=True)
         client.close()
         elsewhere = real.session(real.server.token, f"{namespace}-not")
         (unit,) = group_into_read_units(
             KvPath(f"{namespace}-not", "kv", f"apps/{name}") for name in "abc"
         )
-        missing = read_unit(elsewhere, unit, patient=True)
+        missing = read_unit(elsewhere, unit, with_retries=True)
         elsewhere.close()
     assert not isinstance(documents, UnbatchedReason)
     assert all(isinstance(document, KvDocument) for document in documents.values())
@@ -380,7 +382,7 @@ def test_missing_mount_and_kv_v1_give_no_listing(real: RealFolders) -> None:
     for mount in (old, f"{real.mount}-no"):
         for folder in ("apps", "none"):
             (unit,) = group_into_read_units(KvPath("", mount, f"{folder}/{name}") for name in "abc")
-            assert read_unit(real.client, unit, patient=True) == UnbatchedReason.NO_ANSWER
+            assert read_unit(real.client, unit, with_retries=True) == UnbatchedReason.NO_ANSWER
     real.server.unmount(old)
 
 

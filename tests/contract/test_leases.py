@@ -60,9 +60,9 @@ def _assert_no_handle_leaks(side: LeaseSide, error: VaultError) -> None:
 
 
 def test_role_reports_its_ttls(side: LeaseSide) -> None:
-    assert replace(side.client.role(side.source), user_place="") == RoleDocument(20.0, 60.0)
+    assert replace(side.client.role(side.source), user_location="") == RoleDocument(20.0, 60.0)
     side.role(100.0, 60.0)
-    assert replace(side.client.role(side.source), user_place="") == RoleDocument(60.0, 60.0)
+    assert replace(side.client.role(side.source), user_location="") == RoleDocument(60.0, 60.0)
 
 
 def test_missing_role_or_mount_has_its_own_reason(side: LeaseSide) -> None:
@@ -153,7 +153,7 @@ def test_renewal_grants_the_roles_default_ttl(side: LeaseSide) -> None:
     after = side.life(issued)
     assert after.renewed
     assert round(after.granted) == 20
-    assert after.ends > before.ends + 1
+    assert after.expires_at > before.expires_at + 1
     # Vault reports whole seconds, and a busy machine adds a delay.
     assert abs(after.started - before.started) < 2
 
@@ -163,11 +163,11 @@ def test_renewal_follows_the_roles_current_ttls(side: LeaseSide) -> None:
     side.role(10.0, 40.0)
     before = side.now()
     side.client.renew(issued.lease)
-    assert before + 9 <= side.life(issued).ends <= side.now() + 10.5
+    assert before + 9 <= side.life(issued).expires_at <= side.now() + 10.5
     side.role(100.0, 40.0)
     side.client.renew(issued.lease)
     life = side.life(issued)
-    assert abs(life.ends - life.started - 40.0) < 1  # the maximum counts from the issue
+    assert abs(life.expires_at - life.started - 40.0) < 1  # the maximum counts from the issue
 
 
 def test_lease_of_a_lost_user_is_not_renewed_but_can_be_revoked(side: LeaseSide) -> None:
@@ -208,7 +208,7 @@ def test_renewal_stops_at_max_ttl(side: LeaseSide) -> None:
     side.client.renew(issued.lease)
     life = side.life(issued)
     assert life.granted < 3.6  # a shorter grant shows that it reached max_ttl
-    assert abs(life.ends - life.started - 5.0) < 1
+    assert abs(life.expires_at - life.started - 5.0) < 1
 
 
 def test_shortened_lease_expires(side: LeaseSide) -> None:
@@ -235,8 +235,8 @@ def test_renewed_custody_gets_the_servers_max_ttl(side: LeaseSide) -> None:
     side.client.renew_token(issued.accessor)
     custody = side.custody(issued)
     assert custody.renewed
-    assert abs(custody.ends - custody.started - VAULT_DEFAULT_MAX_TTL) < 2
-    assert custody.ends < side.now() + YEAR
+    assert abs(custody.expires_at - custody.started - VAULT_DEFAULT_MAX_TTL) < 2
+    assert custody.expires_at < side.now() + YEAR
 
 
 # --- expiry and revocation -----------------------------------------------------------------------

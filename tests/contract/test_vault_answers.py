@@ -80,7 +80,7 @@ def test_transient_errors_are_retried_a_limited_number_of_times(
     assert len(server.requests_to(PLACE)) == tries
     server.requests.clear()
     with pytest.raises(VaultUnreachable):
-        vault.kv.metadata(PATH, patient=False)
+        vault.kv.metadata(PATH, with_retries=False)
     assert len(server.requests_to(PLACE)) == 1
     vault.close()
 
@@ -168,7 +168,7 @@ class _User(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         return f"sts/{self.user}"
 
     @property
@@ -181,7 +181,7 @@ class _User(Source):
 
     @property
     def lease_prefix(self) -> str:
-        return f"{self.mount}/{self.place}/"
+        return f"{self.mount}/{self.vault_path}/"
 
 
 def test_a_credential_of_any_engine_is_issued_with_a_custody(

@@ -172,7 +172,7 @@ def test_a_command_waits_out_a_quota_that_never_yields_only_once(
         vault.set_cancellation(_Sleeper(clock))
         for path in ("a", "b", "c"):
             with pytest.raises(VaultUnreachable):
-                vault.kv.metadata(KvPath("", "secret", path), patient=False)
+                vault.kv.metadata(KvPath("", "secret", path), with_retries=False)
     assert 60 <= clock.now - start < 100
 
 

@@ -59,7 +59,7 @@ def test_foreign_answer_counts_as_an_outage(server, tmp_path, reply):
     server.reply = always(reply)
     with closing(session(server, tmp_path)) as vault:
         with pytest.raises(VaultUnreachable):
-            vault.kv.metadata(PATH, patient=False)
+            vault.kv.metadata(PATH, with_retries=False)
         with pytest.raises(VaultUnreachable):
             vault.leases.renew("database/creds/app/1")
 

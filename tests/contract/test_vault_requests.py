@@ -87,7 +87,7 @@ def test_only_the_host_of_a_redirect_is_shown(server, tmp_path, target):
         closing(session(server, tmp_path)) as vault,
         pytest.raises(VaultUnreachable, match="redirects to") as refused,
     ):
-        vault.kv.metadata(PATH, patient=False)
+        vault.kv.metadata(PATH, with_retries=False)
     assert "c4n4ry" not in str(refused.value)
 
 

@@ -105,7 +105,7 @@ class Sidecar(Bench):
             # Tasks cause no event, so only a bridge that has work in progress reads them at once.
             events = self.swarm.take_events()
             for event in events:
-                self.process().reconciler.swarm_cache.heard(event)
+                self.process().reconciler.swarm_cache.on_event(event)
             is_due = is_due or bool(events) or not plan.finished
         if not (is_due or plan.doubtful or (plan.wake_at and plan.wake_at <= now)):
             return False

@@ -5,7 +5,7 @@ import ast
 from tests.house.source import modules
 
 RAW = {
-    "asides",
+    "quarantines",
     "quarantine_for",
     "blocked_rollout_to",
     "open_rollout_record",

@@ -28,7 +28,7 @@ def test_the_smallest_limit_is_the_lifetime(lab, database, leased_database):
     assert "live 10m" in error
     assert f"`max_lease_ttl` of the mount {database.mount}/" in error
     (lease,) = lab.sync().conditions[0].leases
-    assert lease.hard_end == pytest.approx(lease.lease_ends, abs=5)
+    assert lease.max_expiry == pytest.approx(lease.lease_expires_at, abs=5)
 
 
 def test_the_servers_own_limit_counts_without_a_tuned_mount(lab, leased_database):

@@ -37,7 +37,7 @@ def _cycles_of_sync(lab: Lab, meanwhile: Callable[[], object] = lambda: None) ->
         patch("bridge.observe.vault.watcher.FIRST_READ_TIMEOUT", 0.3),
         patch("bridge.observe.vault.watcher.read_unit", read_late),
         patch.object(Observer, "wait_for_vault", wait),
-        patch.object(SwarmCache, "heard"),
+        patch.object(SwarmCache, "on_event"),
         closing(Loop(load(str(lab.write_config()), {}), ttl=300)) as loop,
     ):
         _, finished = loop.sync(10 * WAIT_TIMEOUT, cycles.append)

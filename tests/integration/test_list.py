@@ -165,7 +165,7 @@ def test_pages_split_and_merge_and_a_change_rewrites_only_one(scene, monkeypatch
 
 def test_wait_understands_an_index_that_openbao_takes_only_packed(scene):
     tree = Tree(
-        place=KvPrefix("", scene.mount, "apps"),
+        folder=KvPrefix("", scene.mount, "apps"),
         name="t_{path}",
         content=Content(format=Format.JSON),
         exclude=tuple(f"path{number}" for number in range(1000)),

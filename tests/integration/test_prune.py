@@ -27,7 +27,7 @@ def _in_specs(swarm: SwarmView) -> frozenset[str]:
 
 def _prune(target: SecretTarget, swarm: SwarmView, retain: Retain, _now: float) -> Pruning:
     """Prune as scripts do: every old version that no service's spec names."""
-    old = target.mirrors[retain.versions :]
+    old = target.versions[retain.versions :]
     name = target.secret.name
     return Pruning(
         tuple(

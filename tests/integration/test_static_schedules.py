@@ -28,7 +28,7 @@ def test_the_deadline_is_vaults_and_one_schedule_for_both_is_an_error(
     assert "the bridge switches roles before that" in lab.cli("check")
     (lease,) = lab.sync().conditions[0].leases
     ttl = lab.vault.get(f"{database.mount}/static-creds/a")["ttl"]
-    assert lease.hard_end == pytest.approx(time.time() + ttl, abs=10)
+    assert lease.max_expiry == pytest.approx(time.time() + ttl, abs=10)
 
     def reads(endpoint):
         return sum(f"/{endpoint}/a" in exchange.path for exchange in vault.exchanges)

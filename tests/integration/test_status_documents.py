@@ -154,15 +154,15 @@ def test_an_erased_annotation_comes_back_and_the_policy_grants_no_other_metadata
 def test_other_instances_count_until_they_are_retired(scene):
     assert scene.code("default", "paris") == 4
     tree = Tree(
-        place=KvPrefix("", scene.mount, ""),
+        folder=KvPrefix("", scene.mount, ""),
         name="t_{path}",
         content=Content(format=Format.JSON),
         mirror_all=True,
     )
     scene.desired = replace(scene.desired, instance="paris", secrets=(), trees=(tree,))
     scene.grant()
-    assert "db" in scene.vault.lists.list_paths(tree.place).paths  # despite `allowed_parameters`
-    scene.cycle(world_of({tree.place: PathList(())}), writer=scene.new_writer())
+    assert "db" in scene.vault.lists.list_paths(tree.folder).paths  # despite `allowed_parameters`
+    scene.cycle(world_of({tree.folder: PathList(())}), writer=scene.new_writer())
     assert (scene.code(), scene.code("default")) == (4, 0)  # its tree has yet to list the path
     scene.delete("bridge-status/paris/bridge")
     assert scene.code() == 4
@@ -210,7 +210,7 @@ def test_the_heartbeat_lives_only_while_cycles_succeed(scene):
     scene.writer.withdraw_heartbeat("Stopped", "exited")
     world = scene.world()
     good = CycleReport(at=NOW, took=0, world=world, plan=plan_of(scene.desired, world))
-    failed = CycleReport(at=NOW, took=0, trouble="no answer from the engine")
+    failed = CycleReport(at=NOW, took=0, error="no answer from the engine")
     with closing(VaultStatusSink(lambda: scene.vault, scene.log)) as sink:
         sink.configure(scene.configuration())
         for report in (good, failed, good, replace(good, took=31), good):

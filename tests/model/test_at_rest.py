@@ -77,7 +77,7 @@ class AtRest(Model):
             self.vault.away = False
         self.a_rollback_is_requested(path, by_name=False)
         self.time_passes(self.period + 5)
-        request = self.look().wishes.get(path)
+        request = self.look().operator_requests.get(path)
         assert (request and request.refused) or not self._services_with(value)
 
     @step(path=["db", "key"], times=[1, 2])

@@ -265,7 +265,7 @@ def test_no_rollback_returns_to_a_version_that_was_just_destroyed():
     stack = Resting()
     stack.vault.destroy("db", 1)
     assert run_command(stack, "rollback db")[0] == 3
-    assert not stack.look().wishes
+    assert not stack.look().operator_requests
 
 
 def test_a_leader_that_is_stuck_only_delays_the_command(monkeypatch):

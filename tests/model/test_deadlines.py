@@ -121,9 +121,9 @@ class Site(Bench):
 
         issuer, issue = IssuerDocument("ca", self.clock() + 1e6), self.leases.issue
         for owner, name, answer in (
-            (Pki, "look", lambda *_, **__: issuer),
+            (Pki, "read_metadata", lambda *_, **__: issuer),
             (Pki, "prepare", lambda *_: PreparedCredential(certificate)),
-            (GenericLeasingKind, "look", lambda *_, **__: RoleDocument(0.0, 0.0)),
+            (GenericLeasingKind, "read_metadata", lambda *_, **__: RoleDocument(0.0, 0.0)),
             (self.vault.statics, "role", self.vault.statics.role),
         ):
             monkeypatch.setattr(owner, name, answering(answer))
@@ -169,7 +169,7 @@ class Site(Bench):
         """Return the text that a pager gets; None while the alarm is off."""
         report = CycleReport(at=self.clock(), took=0.0, world=self.former, plan=self.plan)
         for problem, text in problems_of(report).items():
-            if (problem.place.event, problem.cause) == (Topic.LEASE_DANGER, Reason.LEASE_ENDING):
+            if (problem.subject.event, problem.cause) == (Topic.LEASE_DANGER, Reason.LEASE_ENDING):
                 return text
         return None
 
@@ -293,7 +293,7 @@ def test_a_removed_entry_alarms_at_once_with_its_services_and_the_true_date(kind
     assert "api" in site.alarm()
     assert (condition.reason, condition.cause) == (Reason.LEASE_ENDING, Reason.UNMAPPED)
     assert condition.deadline == pytest.approx(site.ends, abs=3)
-    assert condition.running_lease.hard_end == pytest.approx(site.ends, abs=3)
+    assert condition.running_lease.max_expiry == pytest.approx(site.ends, abs=3)
 
     site.seconds_pass(int(LIFETIME))
     assert site.condition().has_lost_credential
@@ -308,7 +308,7 @@ def test_a_removed_role_that_cannot_be_read_gets_no_date_from_its_token(monkeypa
     site.leases.forbidden.add("db/roles/db")
     site.cycle()
     assert site.alarm()
-    assert (site.condition().deadline, site.condition().running_lease.hard_end) == (None, None)
+    assert (site.condition().deadline, site.condition().running_lease.max_expiry) == (None, None)
 
 
 def test_a_removed_static_pair_is_read_but_never_rotated(monkeypatch):
@@ -355,7 +355,7 @@ def test_the_seal_comes_first_when_tasks_fail_during_a_rollout(restarts, monkeyp
         assert site.condition(name).root_reason == Reason.VAULT_UNREACHABLE
     # A command in another container has only the swarm, and what the leader publishes there.
     swarm, now = site.look(), site.clock()
-    world = World(infer_vault_view(site.desired, swarm, now, site.plan.seen), swarm)
+    world = World(infer_vault_view(site.desired, swarm, now, site.plan.vault_errors), swarm)
     shown = decide(site.desired, world, Memory(), now)
     assert {condition.root_reason for condition in shown.conditions} == {Reason.VAULT_UNREACHABLE}
     expiry = "cannot look up" if restarts else "expired at"

@@ -57,7 +57,7 @@ def newest(model):
 
 
 def blame_of(model, name="a"):
-    mark = newest(model).asides.get(model.ids[name])
+    mark = newest(model).quarantines.get(model.ids[name])
     return mark and mark.by
 
 

@@ -42,7 +42,7 @@ def with_a(form, model_class=Kinds, **settings):
 
 
 def quarantines(model):
-    return [mark for version in model.look().versions for mark in version.asides.values()]
+    return [mark for version in model.look().versions for mark in version.quarantines.values()]
 
 
 @pytest.mark.parametrize("model_class", MODELS)
@@ -203,7 +203,7 @@ def test_the_restart_delay_of_a_timer_does_not_count_towards_the_timeout(monkeyp
     model = updated_as_its_run_ends(monkeypatch)
     for _ in range(70):
         model.time_passes(1)
-        assert not any(version.blocks or version.asides for version in model.look().versions)
+        assert not any(version.blocks or version.quarantines for version in model.look().versions)
     assert succeeds_within(model, 20), model.plan.conditions
 
 

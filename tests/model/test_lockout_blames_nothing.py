@@ -27,7 +27,7 @@ def locked_out(action: str) -> LeasedModel:
 def pass_without_blame(model: LeasedModel, name: str, seconds: int) -> None:
     for _ in range(seconds):
         model.time_passes(1)
-        assert not newest(model, name).quarantined, newest(model, name).asides
+        assert not newest(model, name).quarantined, newest(model, name).quarantines
 
 
 @pytest.mark.parametrize("action", ACTIONS)

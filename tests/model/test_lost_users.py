@@ -77,7 +77,7 @@ def test_a_bad_version_gets_only_that_one_try():
     model.vault.write("key", POISON)
     model.seconds_pass(100)
     assert POISON not in model.values()
-    assert model.newest("key").asides[model.ids["api"]].by == QuarantineCause.FAILURE
+    assert model.newest("key").quarantines[model.ids["api"]].by == QuarantineCause.FAILURE
 
 
 @pytest.mark.parametrize("failure_action", ["rollback", "pause"])

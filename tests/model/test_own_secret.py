@@ -135,11 +135,11 @@ def test_a_command_ends_while_an_unrelated_service_still_rolls(action, value, ba
         application.vault.put("key", {"key": f"value-{second}"})
         application.tick()
         plan = application.cycle()
-        if not pending_work_of("f0", application.former.swarm.wishes.get("f0"), plan):
+        if not pending_work_of("f0", application.former.swarm.operator_requests.get("f0"), plan):
             break
     else:
         pytest.fail("the command still waits")
     assert pending_work_of("key", None, plan)
     assert pending_work_of("", None, plan)
-    assert exit_code(plan_for_exit_code(plan, "f0", back=back)) == code
+    assert exit_code(plan_for_exit_code(plan, "f0", is_rollback=back)) == code
     assert values_in_tasks(application) == {in_tasks}

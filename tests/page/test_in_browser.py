@@ -179,14 +179,15 @@ def test_markup_in_a_server_message_is_shown_as_text(server: PageServer, tab: Op
     evil = (
         "<img src=//x.test/y onerror=\"document.title='run'\"><script>document.title='run'</script>"
     )
-    assert bridge_state.seen
-    assert bridge_state.seen.plan
+    assert bridge_state.last_report
+    assert bridge_state.last_report.plan
     conditions = [
-        replace(c, message=evil) if c.message else c for c in bridge_state.seen.plan.conditions
+        replace(c, message=evil) if c.message else c
+        for c in bridge_state.last_report.plan.conditions
     ]
-    plan = replace(bridge_state.seen.plan, conditions=tuple(conditions))
-    report: CycleReport = replace(bridge_state.seen, plan=plan)
-    server.known = replace(bridge_state, seen=report)
+    plan = replace(bridge_state.last_report.plan, conditions=tuple(conditions))
+    report: CycleReport = replace(bridge_state.last_report, plan=plan)
+    server.known = replace(bridge_state, last_report=report)
     page: Page = tab().page
     page.goto(f"{server.address}?q=%22%3E%3Cscript%3Edocument.title%3D1%3C/script%3E")
     page.goto(server.address)

@@ -256,13 +256,15 @@ def generation_secret(
 def life(age: float = 100.0, left: float = 500.0, **changes: Any) -> Life:
     """Return a lease that was never renewed."""
     return replace(
-        Life(started=NOW - age, ends=NOW + left, granted=age + left, renewed=False), **changes
+        Life(started=NOW - age, expires_at=NOW + left, granted=age + left, renewed=False), **changes
     )
 
 
 def custody(age: float = 100.0, **changes: Any) -> Life:
     """Return a custody that is permanent."""
-    return replace(Life(started=NOW - age, ends=NOW + 1e6, granted=1e6, renewed=True), **changes)
+    return replace(
+        Life(started=NOW - age, expires_at=NOW + 1e6, granted=1e6, renewed=True), **changes
+    )
 
 
 def seen(

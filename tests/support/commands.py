@@ -24,9 +24,9 @@ def at_rest(settings, seconds=30.0):
 
 
 def _holder(bench, *_):
-    seen = bench.plan.seen if bench.plan else {}
+    seen = bench.plan.vault_errors if bench.plan else {}
     return LeaderLeaseHolder(
-        id="1", host="m1", process="", configuration="", at=bench.clock.text, seen=seen
+        id="1", host="m1", process="", configuration="", at=bench.clock.text, vault_errors=seen
     )
 
 

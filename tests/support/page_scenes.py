@@ -121,7 +121,7 @@ class Scene:
             vitals=HeartbeatRecord(at=0.0, cycles=9, vault=""),
             age=1.0,
             report=report,
-            seen=report,
+            last_report=report,
             query=query,
         )
         return replace(known, **more)
@@ -199,10 +199,10 @@ class Scene:
                 }
             identity = Identity(source, ROLE_PATH_CREATED, number, timestamp(created))
             self._add_version(name, identity, created + 1, own)
-        lease = Life(started=NOW - 6 * DAY, ends=NOW + left, granted=HOUR, renewed=True)
+        lease = Life(started=NOW - 6 * DAY, expires_at=NOW + left, granted=HOUR, renewed=True)
         token = Life(
             started=NOW - 6 * DAY,
-            ends=NOW + 30 * DAY,
+            expires_at=NOW + 30 * DAY,
             granted=31 * DAY,
             renewed=True,
             period=31 * DAY,
@@ -260,11 +260,11 @@ class Scene:
         own = [task for task in self.tasks if task.service_id == former.id]
         ids = self.services[service].secret_ids
         for task in own[:done]:
-            self.tasks[self.tasks.index(task)] = replace(task, secret_ids=ids, seen=NOW - 5)
+            self.tasks[self.tasks.index(task)] = replace(task, secret_ids=ids, state_at=NOW - 5)
         if done < len(own):
             started = replace(own[done], id=f"{former.id}.new", state="starting", secret_ids=ids)
             self.tasks[self.tasks.index(own[done])] = replace(own[done], desired_state="shutdown")
-            self.tasks.append(replace(started, seen=NOW - 2))
+            self.tasks.append(replace(started, state_at=NOW - 2))
 
     # --- the parts -------------------------------------------------------------------------------
 
@@ -314,7 +314,7 @@ class Scene:
                 state="running",
                 desired_state="running",
                 secret_ids=current.secret_ids,
-                seen=NOW - 5 * DAY,
+                state_at=NOW - 5 * DAY,
             )
             for n in range(current.desired_tasks)
         ]
@@ -453,14 +453,14 @@ def empty() -> Scene:
 
 def starting() -> BridgeState:
     """Return the page's input for a bridge that has just started."""
-    known = fine().bridge_state(report=None, seen=None)
+    known = fine().bridge_state(report=None, last_report=None)
     return replace(known, vitals=HeartbeatRecord(at=0.0))
 
 
 def standing_by() -> BridgeState:
     """Return the page's input for a standby."""
     report = CycleReport(at=NOW, took=0.1, leader="manager-2", holder=holder("manager-2"))
-    known = fine().bridge_state(report=report, seen=None)
+    known = fine().bridge_state(report=report, last_report=None)
     return replace(known, vitals=HeartbeatRecord(at=0.0, cycles=9, leader="manager-2"))
 
 
@@ -474,8 +474,12 @@ def without_swarm(*, seen: bool = True) -> BridgeState:
     """Return the page's input without a swarm; ``seen`` is whether it was reached before."""
     known = fine().bridge_state()
     trouble = "the swarm gives no answer: connection refused"
-    report = CycleReport(at=NOW, took=0.1, trouble=trouble)
+    report = CycleReport(at=NOW, took=0.1, error=trouble)
     vitals = HeartbeatRecord(at=0.0, cycles=9 if seen else 0, trouble=trouble)
     return replace(
-        known, now=NOW + 3 * MINUTE, report=report, seen=known.seen if seen else None, vitals=vitals
+        known,
+        now=NOW + 3 * MINUTE,
+        report=report,
+        last_report=known.last_report if seen else None,
+        vitals=vitals,
     )

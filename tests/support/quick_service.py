@@ -63,7 +63,7 @@ class QuickService(Bench):
             vitals=HeartbeatRecord(at=0.0, cycles=1),
             age=1.0,
             report=report,
-            seen=report,
+            last_report=report,
         )
 
     def series(self, name):

@@ -77,7 +77,7 @@ def swarm(count: int) -> tuple[Desired, World]:
             held.setdefault(home, []).append(f"{name}_v2")
     services = [service_of(name, *held[name], desired_tasks=TASKS) for name in held]
     tasks = [
-        task_of(service, *held[service.name], number=number, seen=NOW - 5000)
+        task_of(service, *held[service.name], number=number, state_at=NOW - 5000)
         for service in services
         for number in range(TASKS)
     ]
@@ -112,7 +112,7 @@ def asking_swarm(count: int) -> tuple[Desired, World]:
     for secret in desired.secrets:
         for mapping in secret.services:
             asks.setdefault(mapping.service, {})[secret.name] = ""
-    services = tuple(replace(s, asks=asks[s.name]) for s in world.swarm.services)
+    services = tuple(replace(s, secret_requests=asks[s.name]) for s in world.swarm.services)
     desired = replace(
         desired,
         secrets=tuple(replace(secret, services=()) for secret in desired.secrets),
@@ -132,7 +132,7 @@ def tree_swarm(count: int, unused: int = 2) -> tuple[Desired, World]:
     paths = [f"s{number}" for number in range(count)]
     paths += [f"folder/unused{number}" for number in range(count * unused)]
     tree = Tree(
-        place=apps, name="{path}", content=desired.secrets[0].content, max_secrets=len(paths)
+        folder=apps, name="{path}", content=desired.secrets[0].content, max_secrets=len(paths)
     )
     vault = replace(world.vault, paths={**documents, apps: PathList(tuple(paths))})
     return replace(desired, secrets=(), trees=(tree,)), replace(world, vault=vault)

@@ -129,7 +129,7 @@ class PendingVaultSetup:
     """
 
     admin: VaultAdminClient = field(repr=False)
-    place: CredentialStore
+    store: CredentialStore
     new: tuple[VaultWrite, ...]
     other: tuple[tuple[VaultWrite, tuple[str, ...]], ...]
     same: tuple[VaultWrite, ...]
@@ -152,7 +152,7 @@ class PendingVaultSetup:
         parts = (*((ROLE_ID, SECRET_ID) if self.role else ()), *((CA,) if self.ca else ()))
         for part in parts:
             state = "new" if part in self.missing else "already exists, and is kept"
-            yield f"{self.place.name(part)}: {state}"
+            yield f"{self.store.name(part)}: {state}"
 
     @property
     def writes_something(self) -> bool:
@@ -174,19 +174,19 @@ class PendingVaultSetup:
                     " control group holds that write, Vault lacks it: see `vault-bridge check`"
                 )
         if CA in self.missing:
-            self.place.put(CA, self.ca)
-            log(f"{self.place.name(CA)}: written")
+            self.store.put(CA, self.ca)
+            log(f"{self.store.name(CA)}: written")
         if ROLE_ID in self.missing:
-            self.place.put(ROLE_ID, self.admin.role_id(self.role).encode())
-            log(f"{self.place.name(ROLE_ID)}: written")
+            self.store.put(ROLE_ID, self.admin.role_id(self.role).encode())
+            log(f"{self.store.name(ROLE_ID)}: written")
         if SECRET_ID in self.missing:
             secret_id = self.admin.new_secret_id(self.role)
             try:
-                self.place.put(SECRET_ID, secret_id.value.reveal())
+                self.store.put(SECRET_ID, secret_id.value.reveal())
             except BaseException:
                 self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
                 raise
-            log(f"{self.place.name(SECRET_ID)}: written")
+            log(f"{self.store.name(SECRET_ID)}: written")
 
 
 def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:
@@ -252,7 +252,7 @@ def open_vault_setup(
             missing += () if store.has(CA) else (CA,)
         grant = PendingVaultSetup(
             admin=admin,
-            place=store,
+            store=store,
             new=new,
             other=tuple((write, fields) for write, fields in existing if fields),
             same=tuple(write for write, fields in existing if not fields),

@@ -86,7 +86,7 @@ def plan_stale_deploy_reports(
     """
     decisions = []
     for target in targets:
-        if target.mirrors:
+        if target.versions:
             hand_made = _hand_made_secrets_of(target.secret, context)
             for rollout in services.users[target.secret.name]:
                 binding = rollout.bindings[target.secret.name]
@@ -129,7 +129,7 @@ def _drop_labels_of_services_without_secret(
     for service_id in sorted(recorded_ids - user_ids):
         service = context.swarm.service_by_id.get(service_id)
         # Swarm may still roll an unfinished update back.
-        if service and not (service.torn or service.rollback_secret_ids):
+        if service and not (service.is_inconsistent or service.rollback_secret_ids):
             yield from _drop_stale_deploy_labels(target, service, "is without the secret")
 
 
@@ -144,7 +144,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
     rollback_request = context.swarm.pending_request(
         RequestCommand.ROLLBACK, case.target.secret.name
     )
-    if not (case.service.torn or rollback_request):
+    if not (case.service.is_inconsistent or rollback_request):
         deploy, new_label = _latest_stale_deploy(case, deploy)
     if deploy is None:
         return None
@@ -178,7 +178,7 @@ def _report_stale_deploy(case: _ServiceSecret) -> Decision | None:
 
 def _service_awaits_newest_version_again(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether a service has yet to get the newest version back after a stale deploy."""
-    newest = case.target.mirrors[0]
+    newest = case.target.versions[0]
     if newest.created >= deploy.started:
         return False  # a later rotation rolls the service anyway
     finished_at = newest.rollout_finished_at(case.service.id)
@@ -188,7 +188,7 @@ def _service_awaits_newest_version_again(case: _ServiceSecret, deploy: StaleDepl
 def _has_correct_deploy_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
     """Return whether a later, correct deploy has finished, so that a stale one can be forgotten."""
     service, aliases = case.service, dict(case.target.secret.aliases).values()
-    if service.torn or deploy.named in aliases:
+    if service.is_inconsistent or deploy.named in aliases:
         return False
     if service.update not in (None, UpdateState.COMPLETED) or _find_retired_version_or_dropped_file(
         case
@@ -355,7 +355,7 @@ def _record_stale_deploy_action(
     if deploy.rolled_back:
         why = f"{service.name}: {_rolled_back_release_message(deploy)}"
     put = {DEPLOY + service.id: deploy.write()}
-    return Annotate.for_version(case.target.mirrors[0], reason=reason, why=why, put=put)
+    return Annotate.for_version(case.target.versions[0], reason=reason, why=why, put=put)
 
 
 def _rolled_back_release_message(deploy: StaleDeploy) -> str:

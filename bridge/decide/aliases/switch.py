@@ -111,7 +111,7 @@ def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> I
 
     Each deploy moves the service back to the alias before it has proved the newest version.
     """
-    newest = target.mirrors[0] if target.mirrors else None
+    newest = target.versions[0] if target.versions else None
     for (service_id, version_id), trial in context.memory.trials.items():
         service = context.swarm.service_by_id.get(service_id)
         if not (service and newest and newest.id == version_id) or newest.finished_rollout_to(
@@ -138,10 +138,10 @@ def _outdated_alias_hold(
         return hold
     if services.users[target.secret.name]:
         return None  # a service's own hold reports a quarantine
-    newest = target.mirrors[0] if target.mirrors else None
+    newest = target.versions[0] if target.versions else None
     if newest is None or newest == aliases.held or target.create:
         return None
-    why = newest.quarantines(*QuarantineCause).get("")  # the quarantine for all services
+    why = newest.quarantine_messages(*QuarantineCause).get("")  # the quarantine for all services
     if why is None:
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)
@@ -158,9 +158,9 @@ def _hold_until_version_is_good(
     All services must have that version already.
     """
     name = target.secret.name
-    if aliases.held is None or not target.mirrors or target.hold or target.create:
+    if aliases.held is None or not target.versions or target.hold or target.create:
         return None
-    newest = target.mirrors[0]
+    newest = target.versions[0]
     all_have_it = all(rollout.is_synced(name) for rollout in services.users[name])
     if (
         newest == aliases.held

@@ -184,7 +184,9 @@ def _pending_revocations_before(
 ) -> PendingWork | None:
     # After a rollback, a newer one is not awaited: it may stay valid for `resume`, and the operator
     # must hear at once that the older one is kept (``still_valid_former_generations``).
-    alive = [v for v in generations if v.leased and not v.leased.ended and v.order < settled.order]
+    alive = [
+        v for v in generations if v.leased and not v.leased.gone_at and v.order < settled.order
+    ]
     if not alive:
         return None
     numbers = ", ".join(f"v{version.identity.version}" for version in reversed(alive))

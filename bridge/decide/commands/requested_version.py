@@ -137,7 +137,9 @@ class ApprovalRequest:
                     message, "correct it, or first approve it without any option"
                 )
             terms = replace(terms, damaged=True)
-        if rollback_requested_after_write(current, versions, self.swarm.wishes.get(secret.name)):
+        if rollback_requested_after_write(
+            current, versions, self.swarm.operator_requests.get(secret.name)
+        ):
             return None
         return replace(terms, version=current.version, created=current.created)
 
@@ -155,12 +157,16 @@ class ApprovalRequest:
         self, approval: Approval, versions: Sequence[SecretVersion]
     ) -> bool:
         if approval.created == NEXT_GENERATION:
-            rotation = self.swarm.wishes.get(versions[0].secret)
+            rotation = self.swarm.operator_requests.get(versions[0].secret)
             return rotation is not None and self.is_after_request(rotation.at)
         # For a generation, what counts is when its rotation was requested, not when it was issued.
         version = next((v for v in versions if approval.covers(v.identity)), None)
         if version and version.requested:
             return self.is_after_request(version.requested.created)
-        if version and version.asked and version.asked.do == RequestCommand.ROTATE:
-            return self.is_after_request(version.asked.at)
+        if (
+            version
+            and version.operator_request
+            and version.operator_request.do == RequestCommand.ROTATE
+        ):
+            return self.is_after_request(version.operator_request.at)
         return self.is_after_request(approval.created)

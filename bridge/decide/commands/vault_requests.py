@@ -231,7 +231,7 @@ def _pauses_and_rollbacks_undone_by(
         lifts = request.command == "resume" and request.secret in ("", name)
         if lifts and not pause.by.startswith(VAULT_OPERATOR_PREFIX):
             yield "pause", pause.at
-    for name, pending in swarm.wishes.items():
+    for name, pending in swarm.operator_requests.items():
         if (
             request.secret in ("", name)
             and pending.do == RequestCommand.ROLLBACK

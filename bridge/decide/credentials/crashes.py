@@ -115,7 +115,7 @@ def consecutive_crash_reissues(version: SecretVersion, context: Context) -> int:
         return 0
     for service in services:
         for task in context.health_of(service).failures:
-            has_run_long = 0 < task.created <= task.seen - RECENT_FAILURE_SECONDS
+            has_run_long = 0 < task.created <= task.state_at - RECENT_FAILURE_SECONDS
             if has_run_long and version.id in task.secret_ids:
                 return 1  # the earlier crashes were cured, and these are new ones
     return 1 + (version.leased.crashes if version.leased else 0)

@@ -78,7 +78,7 @@ class CredentialDeadline:
     @property
     def secret(self) -> str:
         """The name of the secret that the credential belongs to."""
-        return self.generation.mirror.secret
+        return self.generation.stored.secret
 
 
 def credential_deadlines(
@@ -97,9 +97,9 @@ def credential_deadlines(
     forecast = _ReplacementForecast(generations, decided, context)
     deadlines = []
     for generation in (g for of_secret in generations.values() for g in of_secret):
-        for service in _services_with_credential(generation.mirror, context):
+        for service in _services_with_credential(generation.stored, context):
             lifetime = lifetime_of(generation, context)
-            is_leaving = forecast.is_being_replaced(generation.mirror, service)
+            is_leaving = forecast.is_being_replaced(generation.stored, service)
             obstacle = None if is_leaving else forecast.obstacle(generation, lifetime, service)
             deadline = CredentialDeadline(
                 generation=generation,
@@ -193,7 +193,7 @@ class _ReplacementForecast:
 
         ``service`` is None if only an alias has the credential.
         """
-        version = generation.mirror
+        version = generation.stored
         name = self._name_of_secret_that_replaces_version(version, service)
         holder = service.name if service else ""
         # Only old tasks have the credential, so the service's update only has to finish.
@@ -241,7 +241,7 @@ class _ReplacementForecast:
         if self._context.is_state_config_lost:
             return ReplacementObstacle(STATE_LOST_MESSAGE, Reason.STATE_LOST)
         if swarm.audit and swarm.audit.holds:
-            return ReplacementObstacle(swarm.audit.trouble, Reason.AUDIT_UNWRITABLE)
+            return ReplacementObstacle(swarm.audit.error, Reason.AUDIT_UNWRITABLE)
         refusal = swarm.refusals.get(name)
         if refusal is None or refusal.reason == Reason.REVOCATION_FAILED:
             return None
@@ -258,8 +258,8 @@ class _ReplacementForecast:
             return True  # it is being made, or waits for its turn
         if self._secrets[name].leased and not lifetime.is_invalid:
             return True  # the bridge issues it when it is due
-        live = (g.mirror for g in self._generations.get(name, ()) if g.live)
-        newer = (version for version in live if version.order > generation.mirror.order)
+        live = (g.stored for g in self._generations.get(name, ()) if g.live)
+        newer = (version for version in live if version.order > generation.stored.order)
         return any(not _is_quarantined_without_retry(version, service_id) for version in newer)
 
 
@@ -323,7 +323,7 @@ def _replacement_obstacle_in_vault(
             f"Vault rotates {idle_role_rotation.role} at the same time", None, (step,)
         )
     if generation.final:
-        is_certificate = generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
+        is_certificate = generation.stored.identity.source.invalidation == InvalidatedBy.EXPIRY
         return ReplacementObstacle(
             generation.final, Reason.CERTIFICATE_INVALID if is_certificate else None
         )

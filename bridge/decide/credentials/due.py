@@ -130,26 +130,26 @@ def _schedule_ignoring_aliases(
     reasons: list[tuple[float, str]] = []
     forced_at, expiry_reason = None, ""
     idle_role_rotation = idle_role_rotation_of(newest, context)
-    if newest.hard_end is not None and not (
+    if newest.max_expiry is not None and not (
         newest.final or (idle_role_rotation and idle_role_rotation.futile)
     ):
-        lead_time = rules.rotate_before * (newest.hard_end - started)
-        expiry_reason = f"it expires at {timestamp(newest.hard_end)}"
-        reasons.append((newest.hard_end - lead_time, expiry_reason))
+        lead_time = rules.rotate_before * (newest.max_expiry - started)
+        expiry_reason = f"it expires at {timestamp(newest.max_expiry)}"
+        reasons.append((newest.max_expiry - lead_time, expiry_reason))
         forced_at = forced_rotation_time(newest, context.rollout.timeout)
     if rules.rotate_every is not None:
         why = f"`lease.rotate_every`, counted from {timestamp(started)}"
         reasons.append((started + rules.rotate_every, why))
     if newest.outdated:
         reasons.append((context.now, newest.outdated))
-    elif has_outdated_ca_chain(newest.mirror, target.secret.content, context):
+    elif has_outdated_ca_chain(newest.stored, target.secret.content, context):
         reasons.append((context.now, "the chain of its issuer has changed"))
-    if suspicion := why_crashes_call_for_reissue(newest.mirror, context):
+    if suspicion := why_crashes_call_for_reissue(newest.stored, context):
         reasons.append((context.now, suspicion))
-    request = pending_rotate_on_request(target, newest.mirror, context.vault)
+    request = pending_rotate_on_request(target, newest.stored, context.vault)
     if request:
         reasons.append((context.now, f"a write to {request.path} requested it"))
-    if is_rolled_back_by_operator(generations[0].mirror):
+    if is_rolled_back_by_operator(generations[0].stored):
         reasons = []
     at, why = min(reasons, default=(None, expiry_reason))
     return RotationSchedule(at, is_open, forced_at, why, by_expiry=why == expiry_reason)
@@ -201,7 +201,7 @@ def _time_after_which_rotate_on_writes_count(version: SecretVersion) -> float:
       after the creation of the Docker secret count.
     """
     created = parse_nanoseconds(version.identity.created) / 1e9
-    if version.identity.source.ending != InvalidatedBy.ROTATION:
+    if version.identity.source.invalidation != InvalidatedBy.ROTATION:
         return created  # it is issued when it is mirrored; the engine's clock may differ
     if version.leased and version.leased.requests_after:
         with suppress(ValueError):
@@ -221,8 +221,8 @@ def _former_versions_that_delay_next_rotation(
     former: Sequence[SecretVersion], usable: Sequence[Generation], context: Context
 ) -> list[SecretVersion]:
     """Return the former generations that services must leave before the next rotation may start."""
-    swarm, newest = context.swarm, usable[0].mirror
-    kept = credential_kept_for_confirmation([g.mirror for g in usable], swarm)
+    swarm, newest = context.swarm, usable[0].stored
+    kept = credential_kept_for_confirmation([g.stored for g in usable], swarm)
     # Jobs are never updated and prove nothing, so nothing waits for them.
     awaited = [v for v in former if v != kept and not _is_used_only_by_jobs(v, swarm)]
     # Once the other services have moved on, they do not wait for one that no node takes (I8).
@@ -262,9 +262,9 @@ def _is_rotation_unfinished(
 
     A rotation normally finishes when the newest credential is good and the former ones are retired.
     """
-    swarm, newest = context.swarm, usable[0].mirror
-    former = [g.mirror for g in usable[1:] if not _is_kept_for_operator(g.mirror, newest, context)]
-    has_third_user = newest.identity.source.ending != InvalidatedBy.ROTATION
+    swarm, newest = context.swarm, usable[0].stored
+    former = [g.stored for g in usable[1:] if not _is_kept_for_operator(g.stored, newest, context)]
+    has_third_user = newest.identity.source.invalidation != InvalidatedBy.ROTATION
     # A static pair must wait for every service: it has no third user.
     if has_third_user:
         former = _former_versions_that_delay_next_rotation(former, usable, context)
@@ -291,9 +291,9 @@ def _is_rotation_unfinished(
 
 def hold_for_last_working_role(live: Sequence[Generation], swarm: SwarmView) -> Hold | None:
     """Return a hold if a static pair's next rotation would invalidate the last working password."""
-    newest = live[0].mirror
-    kept = credential_kept_for_confirmation([generation.mirror for generation in live], swarm)
-    if kept is None or newest.identity.source.ending != InvalidatedBy.ROTATION:
+    newest = live[0].stored
+    kept = credential_kept_for_confirmation([generation.stored for generation in live], swarm)
+    if kept is None or newest.identity.source.invalidation != InvalidatedBy.ROTATION:
         return None
     message = (
         f"a new credential needs the role of {kept.docker_name}, which is the last that worked."
@@ -345,15 +345,19 @@ def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleR
     Services alternate between two static roles. The result is None unless Vault rotates the other
     one no later than this generation's password expires.
     """
-    document = context.vault.paths.get(generation.mirror.identity.source)
-    leased = generation.mirror.leased
-    if not (isinstance(document, StaticDocument) and leased and generation.hard_end):
+    document = context.vault.paths.get(generation.stored.identity.source)
+    leased = generation.stored.leased
+    if not (isinstance(document, StaticDocument) and leased and generation.max_expiry):
         return None
     for name, role in document.roles.items():
         at = role.scheduled
-        if name != leased.role and at is not None and at < generation.hard_end + SCHEDULE_TOLERANCE:
+        if (
+            name != leased.role
+            and at is not None
+            and at < generation.max_expiry + SCHEDULE_TOLERANCE
+        ):
             futile = document.roles[leased.role].scheduled is not None
-            collides = futile and at > generation.hard_end - SCHEDULE_TOLERANCE
+            collides = futile and at > generation.max_expiry - SCHEDULE_TOLERANCE
             imminent = not collides and at < context.now + 2 * context.rollout.timeout
             return IdleRoleRotation(name, at, futile, imminent, collides)
     return None

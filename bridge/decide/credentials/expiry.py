@@ -54,7 +54,7 @@ def plan_expiry_alarms(
     rules = {secret.name: secret.lease for secret in context.desired.secrets}
     decisions = []
     alike_groups = group_by_key(
-        ((d.generation.mirror.id, d.obstacle, d.is_being_replaced), d) for d in deadlines
+        ((d.generation.stored.id, d.obstacle, d.is_being_replaced), d) for d in deadlines
     )
     for alike in alike_groups.values():
         name = alike[0].secret
@@ -73,7 +73,7 @@ def plan_expiry_alarms(
 
 def _alarm_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float) -> float:
     lifetime, obstacle = deadline.lifetime, deadline.obstacle
-    source = deadline.generation.mirror.identity.source
+    source = deadline.generation.stored.identity.source
     if deadline.is_being_replaced:
         return _NO_ALARM
     if obstacle == OBSTACLE_ENTRY_REMOVED or (obstacle and lifetime.is_invalid):
@@ -92,7 +92,7 @@ def _alarm_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float)
 
 def _alarm_lead_time(deadline: CredentialDeadline, rules: LeaseRules, timeout: float) -> float:
     """Return how many seconds before a credential's known expiry the alarm is raised."""
-    lifetime, source = deadline.lifetime, deadline.generation.mirror.identity.source
+    lifetime, source = deadline.lifetime, deadline.generation.stored.identity.source
     time_for_rollouts = min(2 * timeout, lifetime.length / 2)
     if deadline.obstacle is None:
         return time_for_rollouts / 2  # the forced rollout may still succeed
@@ -127,7 +127,7 @@ def _expiry_alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -
     if names[_MAX_NAMES_IN_MESSAGE:]:
         holders += f" and {len(names) - _MAX_NAMES_IN_MESSAGE} more"
     message = (
-        f"the credential of {first.generation.mirror.docker_name} {_expiry_text(first, context)},"
+        f"the credential of {first.generation.stored.docker_name} {_expiry_text(first, context)},"
         f" and {holders} still {'have' if names[1:] else 'has'} it"
     )
     if obstacle:
@@ -172,7 +172,7 @@ def _displayed_expiry(deadline: CredentialDeadline, context: Context) -> float |
     certificate's expiry, and any expiry within the next hour, is not rounded.
     """
     expires_at = deadline.generation.expiry_to_report(deadline.lifetime.expires_at)
-    is_exact = deadline.generation.mirror.identity.source.ending == InvalidatedBy.EXPIRY
+    is_exact = deadline.generation.stored.identity.source.invalidation == InvalidatedBy.EXPIRY
     if expires_at is None or is_exact or expires_at <= context.now + _HOUR:
         return expires_at
     return expires_at // 60 * 60  # it may be shown for weeks, and each new text is written to Vault
@@ -193,7 +193,7 @@ def services_at_risk_in_vault_outage(
     for deadline in deadlines:
         alarm = alarms.get(deadline.secret)
         reason = alarm.cause if alarm else None
-        answer = context.vault.result_for(deadline.generation.mirror.identity.source)
+        answer = context.vault.result_for(deadline.generation.stored.identity.source)
         if context.vault.inferred and isinstance(answer, Unreadable) and answer != NOT_QUERIED:
             reason = answer.reason  # a command has the leader's error, but not its alarm
         if reason and reason in VAULT_UNAVAILABLE:
@@ -241,7 +241,7 @@ def lease_conditions_of_removed_entry(
     leases: Iterable[LeaseCondition], deadlines: Iterable[CredentialDeadline]
 ) -> tuple[LeaseCondition, ...]:
     """Return the status of each lease of a secret that was removed from the configuration."""
-    by_number = {d.generation.mirror.identity.version: d for d in deadlines}
+    by_number = {d.generation.stored.identity.version: d for d in deadlines}
     return tuple(
         _lease_condition_of_removed_entry(lease, by_number.get(lease.version)) for lease in leases
     )
@@ -258,10 +258,10 @@ def _lease_condition_of_removed_entry(
         return lease
     lifetime = deadline.lifetime
     if lease.static:
-        lease = replace(lease, lease_ends=lifetime.expires_at)
+        lease = replace(lease, lease_expires_at=lifetime.expires_at)
     if lease.static or lifetime.is_invalid:
         lease = replace(lease, next="nothing replaces it", next_at=None)
-    return lease if lifetime.lookup_failure else replace(lease, hard_end=lifetime.expires_at)
+    return lease if lifetime.lookup_failure else replace(lease, max_expiry=lifetime.expires_at)
 
 
 def finding_for_expiry_alarm(

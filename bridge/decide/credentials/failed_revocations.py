@@ -23,7 +23,7 @@ FAILED_ROTATIONS_TO_REPORT = 4
 
 def plan_label_of_failed_revocation(generation: Generation, context: Context) -> Decision:
     """Return the action that records a failing revocation, or that removes an outdated record."""
-    version, leased = generation.mirror, generation.mirror.leased
+    version, leased = generation.stored, generation.stored.leased
     if leased is None or context.vault.inferred:
         return EMPTY_DECISION
     reason = Reason.REVOCATION_FAILED
@@ -42,18 +42,18 @@ def hold_for_recorded_failure(
     generation: Generation, next_step: NextStep, context: Context
 ) -> Hold | None:
     """Return the hold for a generation whose label says that its revocation fails; else None."""
-    leased = generation.mirror.leased
+    leased = generation.stored.leased
     if leased is None or not leased.revocation_failed:
         return None
     if next_step.decision.holds:
         return None  # Vault was asked, and that step says more
     if not context.vault.inferred and _has_revocation_stopped_failing(generation):
         return None
-    return failed_revocation_hold(generation.mirror)
+    return failed_revocation_hold(generation.stored)
 
 
 def _is_revocation_failing(generation: Generation, context: Context) -> bool:
-    version = generation.mirror
+    version = generation.stored
     if generation.lease is None or not generation.is_retired_or_lost:
         return False
     if version.leased and version.leased.lease:

@@ -98,8 +98,8 @@ def configured_source_generations(
 ) -> list[Generation]:
     """Return the generations that come from the secret's configured source."""
     of_secret = generations.get(target.secret.name, ())
-    current = {version.id for version in target.mirrors} if of_secret else set()
-    return [generation for generation in of_secret if generation.mirror.id in current]
+    current = {version.id for version in target.versions} if of_secret else set()
+    return [generation for generation in of_secret if generation.stored.id in current]
 
 
 def with_credentials_to_issue(
@@ -158,7 +158,7 @@ def _generations_that_determine_next_rotation(
     former = [
         generation
         for generation in _former_source_generations(target, generations)
-        if generation.mirror.id in swarm.services_by_secret
+        if generation.stored.id in swarm.services_by_secret
         and generation.stage != GenerationStage.UNKNOWN
     ]
     return [*current, *former]
@@ -169,7 +169,7 @@ def _former_source_generations(target: SecretTarget, generations: Generations) -
     former = {version.id for version in target.others if version.leased}
     if not former:
         return []
-    return [g for g in generations.get(target.secret.name, ()) if g.mirror.id in former]
+    return [g for g in generations.get(target.secret.name, ()) if g.stored.id in former]
 
 
 def plan_lease_actions(
@@ -183,7 +183,7 @@ def plan_lease_actions(
     """
     by_name = {target.secret.name: target for target in targets}
     with_lease = (
-        (name, [g for g in of_secret if g.mirror.leased]) for name, of_secret in generations.items()
+        (name, [g for g in of_secret if g.stored.leased]) for name, of_secret in generations.items()
     )
     leased = {name: of_secret for name, of_secret in with_lease if of_secret}
     # Nothing replaces the expired lease of a removed entry, so it would count for ever.
@@ -287,7 +287,7 @@ def _reasons_to_replace_urgently(
     """
     urgent: dict[str, str] = {}
     for generation in generations:
-        version = generation.mirror
+        version = generation.stored
         if generation.stage in (
             GenerationStage.VANISHED,
             GenerationStage.RETIRING,
@@ -295,8 +295,8 @@ def _reasons_to_replace_urgently(
         ):
             state = invalidity_text(generation, context)
             urgent[version.id] = f"the credential of {version.docker_name} {state}"
-        elif expires_soon(generation, context) and generation.hard_end is not None:
-            when = timestamp(generation.hard_end)
+        elif expires_soon(generation, context) and generation.max_expiry is not None:
+            when = timestamp(generation.max_expiry)
             urgent[version.id] = f"the credential of {version.docker_name} expires at {when}"
     return urgent
 

@@ -76,12 +76,12 @@ def is_credential_loss_unrecorded(
     """
     if generation.stage != GenerationStage.VANISHED:
         return False
-    if did_missing_credential_expire(generation.mirror, context):
+    if did_missing_credential_expire(generation.stored, context):
         return False  # nobody revoked a lease that merely expired, as in an outage of Vault
-    if generation.hard_end is not None and generation.hard_end <= context.now:
+    if generation.max_expiry is not None and generation.max_expiry <= context.now:
         return False  # nor a static password that Vault rotated at the end of its period
     # A replacement that failed has counted the loss already.
-    losses_then = generation.mirror.leased.vanished if generation.mirror.leased else ()
+    losses_then = generation.stored.leased.vanished if generation.stored.leased else ()
     losses_now = newest.leased.vanished if newest.leased else ()
     return set(losses_now) <= set(losses_then)
 
@@ -95,9 +95,9 @@ def action_to_issue_credential(
 ) -> MintGeneration:
     """Return the action that issues a new generation, under the next free number and name."""
     secret = target.secret
-    newest = generations[0].mirror if generations else None
+    newest = generations[0].stored if generations else None
     number, docker_name = _next_free_version_number_and_name(target, context)
-    of_source = [g for g in generations if g.mirror.identity.source == secret.source]
+    of_source = [g for g in generations if g.stored.identity.source == secret.source]
     # Vault would hand out a lost password again, so its role needs a rotation.
     vanished = bool(generations) and generations[0].stage == GenerationStage.VANISHED
     role, rotate = secret.source.next_role(
@@ -160,7 +160,7 @@ def _labels_for_fulfilled_requests(
     # The next generation answers an operator's `rotate`, even if it is issued for another reason.
     by_operator: dict[str, str] = {}
     request = context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name)
-    if request and not any(version.was_issued_after(request) for version in target.mirrors):
+    if request and not any(version.was_issued_after(request) for version in target.versions):
         by_operator = requested_by_label(request, RequestCommand.ROTATE)
     document = context.vault.paths.get(target.secret.source)
     if not isinstance(document, StaticDocument):
@@ -218,12 +218,12 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     While some service has a retired or lost credential, a generation that is in a service's spec is
     preferred to one that is in no spec.
     """
-    live = [g.mirror for g in generations if g.live]
+    live = [g.stored for g in generations if g.live]
     kept = [
         version for version in live if not _is_failed_or_quarantined_and_unused(version, context)
     ]
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
-    retiring = [g.mirror for g in generations if g.stage == GenerationStage.RETIRING]
+    retiring = [g.stored for g in generations if g.stage == GenerationStage.RETIRING]
     in_specs = context.swarm.services_by_secret
     named = [version for version in (*live, *retiring) if version.id in in_specs]
     if named and _are_unused_while_invalid_credential_is_used(kept, generations, context):
@@ -242,7 +242,7 @@ def _are_unused_while_invalid_credential_is_used(
     in_specs = context.swarm.services_by_secret
     if any(version.id in in_specs for version in versions):
         return False
-    return any(g.is_retired_or_lost and g.mirror.id in in_specs for g in generations)
+    return any(g.is_retired_or_lost and g.stored.id in in_specs for g in generations)
 
 
 def _is_failed_or_quarantined_and_unused(version: SecretVersion, context: Context) -> bool:
@@ -271,7 +271,7 @@ def is_usable_and_not_expiring_soon(generation: Generation, context: Context) ->
 
     Services can then stay on this generation while the bridge tries a newer one.
     """
-    if not generation.live or has_generation_failed(generation.mirror):
+    if not generation.live or has_generation_failed(generation.stored):
         return False
     return not expires_soon(generation, context)
 
@@ -284,7 +284,7 @@ def _labels_counting_past_failures(
     They count the generations that failed in a row and those issued because of crashes, and list
     the times at which credentials were recently lost.
     """
-    newest = generations[0].mirror if generations else None
+    newest = generations[0].stored if generations else None
     if newest is None or newest.leased is None:
         return {}
     labels: dict[str, str] = {}

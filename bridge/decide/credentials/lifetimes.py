@@ -48,16 +48,16 @@ def lifetime_of(generation: Generation, context: Context) -> Lifetime:
 
     If Vault does not answer, the lifetime that it last reported is used.
     """
-    version = generation.mirror
+    version = generation.stored
     if generation.stage in _INVALID_STAGES:
         return Lifetime(is_invalid=True)
-    if version.identity.source.ending == InvalidatedBy.EXPIRY:
+    if version.identity.source.invalidation == InvalidatedBy.EXPIRY:
         # A certificate's expiry is in its labels.
-        lifetime = _lifetime_until(generation.hard_end, generation.lease, context)
+        lifetime = _lifetime_until(generation.max_expiry, generation.lease, context)
         return replace(lifetime, is_invalid=lifetime.is_invalid or bool(generation.rejected))
     if context.vault.inferred:
         return Lifetime()  # Vault was not queried, so the times in this view are made up
-    if version.identity.source.ending == InvalidatedBy.ROTATION:
+    if version.identity.source.invalidation == InvalidatedBy.ROTATION:
         return _password_lifetime(version, context)
     return _lease_lifetime(generation, context)
 
@@ -69,7 +69,7 @@ def generation_ids_presumed_expired(
     unknown = (
         generation for generation in generations if generation.stage == GenerationStage.UNKNOWN
     )
-    return frozenset(g.mirror.id for g in unknown if lifetime_of(g, context).is_invalid)
+    return frozenset(g.stored.id for g in unknown if lifetime_of(g, context).is_invalid)
 
 
 def _lifetime_until(expires_at: float | None, life: Life | None, context: Context) -> Lifetime:
@@ -84,14 +84,14 @@ def _lifetime_until(expires_at: float | None, life: Life | None, context: Contex
 
 def _password_lifetime(version: SecretVersion, context: Context) -> Lifetime:
     state = _static_password_state(version, context)
-    if state.over:
+    if state.is_invalid:
         return Lifetime(is_invalid=True)
     life = state.life or context.memory.lives.get(version.id)
     failure = None if state.life else state.unknown
     if life is None:
         return Lifetime(lookup_failure=failure)
     # The clock proves nothing: Vault rotates late while it is sealed, or its database is down.
-    return Lifetime(expires_at=life.ends, length=life.granted, lookup_failure=failure)
+    return Lifetime(expires_at=life.expires_at, length=life.granted, lookup_failure=failure)
 
 
 def _static_password_state(version: SecretVersion, context: Context) -> CredentialState:
@@ -99,11 +99,11 @@ def _static_password_state(version: SecretVersion, context: Context) -> Credenti
     started = context.memory.event_time(
         version.id, parse_seconds(version.identity.created), context.now
     )
-    return source.state_of(version, context.vault.role(source), started, looked=True)
+    return source.state_of(version, context.vault.role(source), started, is_document_fresh=True)
 
 
 def _lease_lifetime(generation: Generation, context: Context) -> Lifetime:
-    version = generation.mirror
+    version = generation.stored
     if not generation.live:
         # Only a lease that Vault has just confirmed is renewed.
         life = generation.lease or context.memory.lives.get(version.id)
@@ -119,7 +119,11 @@ def _lease_lifetime(generation: Generation, context: Context) -> Lifetime:
         backoff = context.memory.backoffs.get(
             backoff_key_of(replace(lease_renewal_action(version), step=step))
         )
-        if backoff and life and (lifetime.expires_at is None or life.ends < lifetime.expires_at):
+        if (
+            backoff
+            and life
+            and (lifetime.expires_at is None or life.expires_at < lifetime.expires_at)
+        ):
             lifetime = _lifetime_without_renewal(
                 life, Unknown(backoff.reason, backoff.message), context
             )
@@ -131,9 +135,12 @@ def _lifetime_without_renewal(
 ) -> Lifetime:
     if life is None:
         return Lifetime(lookup_failure=failure)
-    has_expired = life.ends <= context.now
+    has_expired = life.expires_at <= context.now
     return Lifetime(
-        expires_at=life.ends, length=life.granted, is_invalid=has_expired, lookup_failure=failure
+        expires_at=life.expires_at,
+        length=life.granted,
+        is_invalid=has_expired,
+        lookup_failure=failure,
     )
 
 
@@ -144,11 +151,15 @@ def _maximum_expiry_if_reliable(generation: Generation, context: Context) -> flo
     token, and the lease may expire much earlier. That time is then returned only if it is at most
     one TTL after the lease's present expiry.
     """
-    lease, max_expiry, source = generation.lease, generation.hard_end, generation.mirror.lease_role
+    lease, max_expiry, source = (
+        generation.lease,
+        generation.max_expiry,
+        generation.stored.lease_role,
+    )
     role = context.vault.role(source) if source else None
     if isinstance(role, RoleDocument) and role.max_ttl:
         return max_expiry
-    if lease and max_expiry is not None and max_expiry <= lease.ends + lease.granted:
+    if lease and max_expiry is not None and max_expiry <= lease.expires_at + lease.granted:
         return max_expiry  # no further renewal is needed to reach it
     return None
 
@@ -157,7 +168,7 @@ def last_known_credential_lifetimes(context: Context) -> dict[str, Life]:
     """Return the last known lifetime of each lease and static password, by version id."""
     lives: dict[str, Life] = {}
     for version in context.own_versions:
-        if version.leased is None or version.leased.ended:
+        if version.leased is None or version.leased.gone_at:
             continue
         life = _lifetime_reported_by_vault(version, context) or context.memory.lives.get(version.id)
         if life:
@@ -166,12 +177,12 @@ def last_known_credential_lifetimes(context: Context) -> dict[str, Life]:
 
 
 def _lifetime_reported_by_vault(version: SecretVersion, context: Context) -> Life | None:
-    if version.identity.source.ending == InvalidatedBy.ROTATION:
+    if version.identity.source.invalidation == InvalidatedBy.ROTATION:
         return _static_password_state(version, context).life
     view = context.vault.generations.get(version.id)
     if view is None or not isinstance(view.lease, Life):
         return None
-    if isinstance(view.custody, Life) and view.custody.ends < view.lease.ends:
+    if isinstance(view.custody, Life) and view.custody.expires_at < view.lease.expires_at:
         return view.custody  # a lease ends with its token
     return view.lease
 
@@ -184,14 +195,14 @@ def former_roles_to_read(desired: Desired, swarm: SwarmView, namespace: str) -> 
     """
     roles: dict[Source | None, None] = {}
     for version in swarm.versions:
-        if version.leased is None or version.leased.ended or version.instance != desired.instance:
+        if version.leased is None or version.leased.gone_at or version.instance != desired.instance:
             continue
         source = version.identity.source
         # Only its role shows whether the revocation of a database user will reach it.
-        is_needed = version.id in swarm.used_secret_ids or bool(version.leased.user_place)
+        is_needed = version.id in swarm.used_secret_ids or bool(version.leased.user_location)
         if source.namespace != namespace or not is_needed:
             continue
-        if source.ending == InvalidatedBy.ROTATION:
+        if source.invalidation == InvalidatedBy.ROTATION:
             roles[source] = None
         elif version.leased.lease:
             roles[version.lease_role] = None

@@ -77,7 +77,7 @@ def notice_of_repeated_credential_loss(
     Without the notice, losses that come minutes apart would never be reported: each of those
     credentials is replaced at once, without a hold.
     """
-    newest = generations[0].mirror
+    newest = generations[0].stored
     losses = len(recent_credential_loss_times(newest, context))
     if losses <= MAX_LOSSES_WITHOUT_PAUSE:
         return None
@@ -96,7 +96,7 @@ def times_when_credential_losses_stop_counting(
     Each counts for ``LOSS_COUNT_WINDOW`` seconds. The result is empty if too few were lost to delay
     the next replacement.
     """
-    newest = generations[0].mirror
+    newest = generations[0].stored
     losses = recent_credential_loss_times(newest, context)
     if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:
         return ()

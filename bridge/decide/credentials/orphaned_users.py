@@ -50,9 +50,9 @@ def why_user_survives_revocation(
     role = _vault_role_of_lease(version, vault)
     if _was_vault_unavailable_for_role(role):
         return None
-    recorded = UserLocation.read(version.leased.user_place)
+    recorded = UserLocation.read(version.leased.user_location)
     # Without its role, Vault revokes a lease by the statements that it was issued with.
-    current = UserLocation.read(role.user_place) if isinstance(role, RoleDocument) else recorded
+    current = UserLocation.read(role.user_location) if isinstance(role, RoleDocument) else recorded
     original = recorded or current
     if original is None or current is None:
         return None
@@ -84,12 +84,12 @@ def plan_recording_location_of_db_user(generation: Generation, context: Context)
     The label may be missing after an upgrade of the bridge. Only its word on sessions follows later
     changes of the role: `rotate` warns by it before the revocation, and cannot read Vault.
     """
-    version = generation.mirror
+    version = generation.stored
     role = _vault_role_of_lease(version, context.vault)
-    current = UserLocation.read(role.user_place) if isinstance(role, RoleDocument) else None
+    current = UserLocation.read(role.user_location) if isinstance(role, RoleDocument) else None
     if version.leased is None or version.is_gone or current is None:
         return EMPTY_DECISION
-    recorded = UserLocation.read(version.leased.user_place)
+    recorded = UserLocation.read(version.leased.user_location)
     location = replace(recorded or current, keeps_sessions_on=current.keeps_sessions_on)
     if location == recorded:
         return EMPTY_DECISION
@@ -105,7 +105,7 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
     Usually the version gets a label that says so, and a hold asks an operator to drop the user. The
     result is None if nothing suggests that the user was left behind.
     """
-    version = generation.mirror
+    version = generation.stored
     if version.leased is None or not version.leased.lease:
         return None
     if why := version.leased.user_left:
@@ -122,10 +122,10 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
         GenerationStage.VANISHED,
     ):
         return None
-    if version.leased.user_place and _was_vault_unavailable_for_role(
+    if version.leased.user_location and _was_vault_unavailable_for_role(
         _vault_role_of_lease(version, context.vault)
     ):
-        return NextStep("its role is read again", decision=Decision(ending=True))
+        return NextStep("its role is read again", decision=Decision(is_credential_retiring=True))
     miss = why_user_survives_revocation(version, context.vault)
     if miss is None:
         return None

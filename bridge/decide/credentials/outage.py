@@ -118,8 +118,8 @@ def _is_lease_shortened_to_grace(generation: Generation, context: Context) -> bo
     This bridge cannot read the swarm, so another bridge may have become the leader and retired the
     credential.
     """
-    version, lease = generation.mirror, generation.lease
-    if lease is None or generation.hard_end is None or generation.hard_end > lease.ends:
+    version, lease = generation.stored, generation.lease
+    if lease is None or generation.max_expiry is None or generation.max_expiry > lease.expires_at:
         return False  # its last renewal granted the usual TTL
     # A longer grant has another cause, such as a role whose TTL was raised since.
     configured = (s.lease for s in context.desired.secrets if s.name == version.secret)
@@ -136,10 +136,10 @@ def next_lookup_at(version: SecretVersion, context: Context) -> float:
     if (
         decision.chains
         or not times
-        or generation.hard_end == _time_of_expiry_or_loss(generation, context)
+        or generation.max_expiry == _time_of_expiry_or_loss(generation, context)
     ):
         # A renewal has failed, Vault does not answer, or no renewal helps unless the role changes.
-        expiries = [life.ends for life in (generation.lease, generation.custody) if life]
+        expiries = [life.expires_at for life in (generation.lease, generation.custody) if life]
         expiry = min(expiries, default=remembered_expiry(version, context.memory))
         pause = MAX_LOOKUP_PAUSE
         if expiry is not None and expiry > now:
@@ -159,20 +159,20 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Cre
     generation, source = generation_of(version, context), version.identity.source
     expires = _time_of_expiry_or_loss(generation, context)
     lives = [life for life in (generation.lease, generation.custody) if life]
-    deadlines = [generation.hard_end]
+    deadlines = [generation.max_expiry]
     if generation.stage != GenerationStage.ALIVE or not source.has_lease:
         deadlines.append(expires)  # nothing renews it
     else:
-        deadlines += [life.ends for life in lives if _is_renewal_overdue(life, context.now)]
+        deadlines += [life.expires_at for life in lives if _is_renewal_overdue(life, context.now)]
     deadline = min((at for at in deadlines if at is not None), default=None)
     return CredentialDuringOutage(
         secret=version.secret,
         version=version.identity.version,
         renewed=source.has_lease,
-        static=source.ending == InvalidatedBy.ROTATION,
+        static=source.invalidation == InvalidatedBy.ROTATION,
         expires=expires,
-        custody_expires=generation.custody.ends if generation.custody else None,
-        hard_end=generation.hard_end,
+        custody_expires=generation.custody.expires_at if generation.custody else None,
+        max_expiry=generation.max_expiry,
         deadline=deadline if version.id in context.swarm.used_secret_ids else None,
     )
 
@@ -183,11 +183,11 @@ def _time_of_expiry_or_loss(generation: Generation, context: Context) -> float |
     If Vault no longer reports the lease, the time comes from the bridge's memory.
     """
     if generation.lease:
-        return generation.lease.ends
-    version_id, memory = generation.mirror.id, context.memory
-    times = (remembered_expiry(generation.mirror, memory), memory.vanished.get(version_id))
-    return min((at for at in times if at is not None), default=generation.hard_end)
+        return generation.lease.expires_at
+    version_id, memory = generation.stored.id, context.memory
+    times = (remembered_expiry(generation.stored, memory), memory.vanished.get(version_id))
+    return min((at for at in times if at is not None), default=generation.max_expiry)
 
 
 def _is_renewal_overdue(life: Life, now: float) -> bool:
-    return life.ends - now < life.granted * RENEWAL_OVERDUE_SHARE
+    return life.expires_at - now < life.granted * RENEWAL_OVERDUE_SHARE

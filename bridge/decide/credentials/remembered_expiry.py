@@ -11,5 +11,5 @@ def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
     life = memory.lives.get(version.id)
     # The end of a static password is only a schedule, which Vault may miss.
     if life and version.leased and version.leased.is_tracked:
-        return life.ends
+        return life.expires_at
     return None

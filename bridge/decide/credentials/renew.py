@@ -112,17 +112,17 @@ def plan_renewals_and_revocations(
     """
     due_ids = frozenset[str]()
     if not context.swarm.is_inconsistent:
-        due_ids = ids_safe_to_retire(generations[0].mirror.secret, target, generations, context)
+        due_ids = ids_safe_to_retire(generations[0].stored.secret, target, generations, context)
     decisions: list[Decision] = []
     conditions: list[LeaseCondition] = []
     for generation in generations:
         if generation.stage == GenerationStage.ENDED:
             continue
-        is_frozen = frozen and not is_revocation_requested(generation.mirror, context.swarm)
+        is_frozen = frozen and not is_revocation_requested(generation.stored, context.swarm)
         is_suspended = is_frozen or _would_revocation_do_harm(
             generation, generations, due_ids, context
         )
-        may_retire = generation.mirror.id in due_ids and not is_suspended
+        may_retire = generation.stored.id in due_ids and not is_suspended
         if left := _next_step_for_left_user(generation, generations[0], context):
             next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
@@ -156,7 +156,7 @@ def _would_revocation_do_harm(
     context: Context,
 ) -> bool:
     miss = (
-        why_user_survives_revocation(generation.mirror, context.vault) if generation.lease else None
+        why_user_survives_revocation(generation.stored, context.vault) if generation.lease else None
     )
     if miss and miss.correction:
         return True  # it is sure to miss its user, and would only end the lease
@@ -168,7 +168,7 @@ def _would_revocation_do_harm(
 def _hold_if_revocation_misses_user(
     generation: Generation, due_ids: frozenset[str], context: Context
 ) -> Hold | None:
-    version = generation.mirror
+    version = generation.stored
     is_due = version.id in due_ids or generation.stage == GenerationStage.RETIRING
     if not (is_due and generation.lease):
         return None
@@ -181,7 +181,7 @@ def _next_step_for_left_user(
 ) -> NextStep | None:
     """Return the step for a user that is known or suspected to outlive its lease; else None."""
     undropped = next_step_for_undropped_db_user(generation, context)
-    return undropped or next_step_to_note_unconfirmed_user(generation, newest.mirror, context)
+    return undropped or next_step_to_note_unconfirmed_user(generation, newest.stored, context)
 
 
 def _next_step_for_valid_generation(
@@ -197,7 +197,7 @@ def _next_step_for_valid_generation(
     next_step = _renewals_and_next_step(
         generation, due, newest=is_newest, issue_reason=issue_reason, context=context
     )
-    if not is_newest and context.swarm.is_only_on_down_nodes(generation.mirror.id):
+    if not is_newest and context.swarm.is_only_on_down_nodes(generation.stored.id):
         next_step = replace(next_step, why="only tasks on nodes that are down have it")
     return replace(
         next_step,
@@ -223,12 +223,12 @@ def _next_step_depending_on_stage(
             suspended.
         frozen: Whether its revocation is suspended.
     """
-    version, rules = generation.mirror, lease_rules_of(target)
+    version, rules = generation.stored, lease_rules_of(target)
     match generation.stage:
         case GenerationStage.PROVISIONAL:
             why = f"{version.docker_name} is kept in the swarm"
             step, reason = CredentialStep.MAKE_PERMANENT, Reason.CUSTODY_PROVISIONAL
-            permanent = lease_action(version, step, reason, why, patience=2.0)
+            permanent = lease_action(version, step, reason, why, max_retry_delay=2.0)
             decision = Decision(chains=each_action_in_own_chain(permanent))
             return NextStep("the bridge extends its lifetime", decision=decision)
         case GenerationStage.RETIRING:
@@ -248,7 +248,7 @@ def _next_step_depending_on_stage(
         case GenerationStage.VANISHED:
             in_doubt = may_revocation_keep_user(version, context.world)
             return clean_up_after_lease(
-                generation, context.now, ends=may_retire, may_keep_user=in_doubt
+                generation, context.now, is_allowed=may_retire, may_keep_user=in_doubt
             )
         case GenerationStage.ALIVE:
             return plan_retirement(
@@ -269,7 +269,7 @@ def _next_step_for_non_working_credential(
     refuses. The bridge first records the evidence in the version's label ``dead``. It then renews
     the lease while services use the credential, and retires it afterwards.
     """
-    version, now = generation.mirror, context.now
+    version, now = generation.stored, context.now
     if version.leased and not version.leased.dead:
         # The evidence is only in memory, and a restart must not bring the credential back.
         why, put = why_credential_was_lost(generation), {DEAD: generation.dead}
@@ -295,17 +295,17 @@ def _next_step_for_non_working_credential(
 def _lease_condition(
     generation: Generation, next_step: NextStep, context: Context
 ) -> LeaseCondition:
-    lease, custody, leased = generation.lease, generation.custody, generation.mirror.leased
+    lease, custody, leased = generation.lease, generation.custody, generation.stored.leased
     lease_expiry = 0.0
     if lease:
-        lease_expiry = lease.ends
+        lease_expiry = lease.expires_at
     elif generation.unknown:
-        lease_expiry = generation.unknown.ends
+        lease_expiry = generation.unknown.expires_at
     return LeaseCondition(
-        version=generation.mirror.identity.version,
-        lease_ends=lease_expiry or None,
-        custody_ends=custody.ends if custody else None,
-        hard_end=generation.expiry_to_report(generation.hard_end),
+        version=generation.stored.identity.version,
+        lease_expires_at=lease_expiry or None,
+        custody_expires_at=custody.expires_at if custody else None,
+        max_expiry=generation.expiry_to_report(generation.max_expiry),
         next=next_step.following,
         next_at=next_step.at,
         because=next_step.why,
@@ -313,7 +313,7 @@ def _lease_condition(
         retiring=bool(leased and leased.retiring),
         role=leased.role if leased else "",
         user=leased.user if leased else "",
-        static=generation.mirror.identity.source.ending == InvalidatedBy.ROTATION,
+        static=generation.stored.identity.source.invalidation == InvalidatedBy.ROTATION,
         serial=leased.serial if leased else "",
         may_still_work=may_still_work(generation, context),
         unconfirmed_users=leased.unconfirmed_users if leased else (),
@@ -343,10 +343,10 @@ def _renewals_and_next_step(
     decision = _plan_custody_token_renewal(generation, now) + renewals
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
-    ending = generation.mirror.identity.source.ending
+    ending = generation.stored.identity.source.invalidation
     unrenewable_expiry = _expiry_if_not_renewable(generation)
     if not newest:
-        is_used = generation.mirror.id in context.swarm.used_secret_ids
+        is_used = generation.stored.id in context.swarm.used_secret_ids
         until = "no task uses it" if is_used else "a newer one is confirmed"
         return NextStep(f"its {_CREDENTIAL_NAMES[ending]} is kept until {until}", decision=decision)
     if due:
@@ -368,7 +368,7 @@ def _renewals_and_next_step(
 def _expiry_if_not_renewable(generation: Generation) -> float | None:
     """Return the expiry of a credential that cannot be renewed; None for any other."""
     lease = generation.lease
-    return lease.ends if lease and not lease.renewable else None
+    return lease.expires_at if lease and not lease.renewable else None
 
 
 def _next_step_announcing_rotation(
@@ -379,7 +379,7 @@ def _next_step_announcing_rotation(
     A pause of the secret delays that time. A closed rollout window delays it too, but only until
     the credential in use is about to expire.
     """
-    if due_at <= context.now and pause_of(context.swarm.pauses, generation.mirror.secret):
+    if due_at <= context.now and pause_of(context.swarm.pauses, generation.stored.secret):
         return NextStep("a new credential is issued after the pause")
     at = max(due_at, context.now)
     at = due.delayed_by_windows_until(context.rollout.windows, at) or at
@@ -389,7 +389,7 @@ def _next_step_announcing_rotation(
 
 
 def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
-    version, custody = generation.mirror, generation.custody
+    version, custody = generation.stored, generation.custody
     if custody and custody.foreign:
         message = (
             f"the lease of {version.docker_name} ends with its token, which is not a custody token"
@@ -401,7 +401,11 @@ def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
         retry_pause = _max_seconds_between_renewal_attempts(custody, now)
         why = "the token is due for renewal"
         renew = lease_action(
-            version, CredentialStep.RENEW_CUSTODY, Reason.LEASE_KEPT, why, patience=retry_pause
+            version,
+            CredentialStep.RENEW_CUSTODY,
+            Reason.LEASE_KEPT,
+            why,
+            max_retry_delay=retry_pause,
         )
         return _renewal_if_due(renew, _next_renewal_time(version, custody), now)
     return EMPTY_DECISION
@@ -409,27 +413,27 @@ def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
 
 def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | None, Decision]:
     """Return the time of the lease's next renewal, and the renewal itself if it is due."""
-    version, lease = generation.mirror, generation.lease
+    version, lease = generation.stored, generation.lease
     renew_at: float | None = None
     decision = EMPTY_DECISION
     renewable = lease and lease.renewable and version.identity.source.has_lease
     # A renewal cannot extend a lease beyond its role's `max_ttl`, and might shorten it. A short TTL
     # from the last renewal does not prove that limit: somebody may have raised `max_ttl` since.
     limit = generation.longest
-    at_max_ttl = lease and limit is not None and lease.ends >= limit - MIN_RENEWAL_INTERVAL
-    if lease and renewable and (generation.trouble or not at_max_ttl):
+    at_max_ttl = lease and limit is not None and lease.expires_at >= limit - MIN_RENEWAL_INTERVAL
+    if lease and renewable and (generation.renewal_error or not at_max_ttl):
         renew_at = _next_renewal_time(version, lease)
         if generation.renewals_in_doubt_since is not None:
             renew_at = min(renew_at, generation.renewals_in_doubt_since + _TTL_ROUNDING_MARGIN)
-        if generation.trouble:
+        if generation.renewal_error:
             renew_at = min(renew_at, now)  # only another try shows that the cause is gone
         decision = _renewal_if_due(
             lease_renewal_action(version, _max_seconds_between_renewal_attempts(lease, now)),
             renew_at,
             now,
         )
-    if generation.trouble:
-        message = f"the lease of {version.docker_name} is not renewed: {generation.trouble}"
+    if generation.renewal_error:
+        message = f"the lease of {version.docker_name} is not renewed: {generation.renewal_error}"
         hold = Hold(secret=version.secret, reason=Reason.RENEWAL_FAILED, message=message)
         decision += Decision(holds=(hold,))
     return renew_at, decision
@@ -441,7 +445,7 @@ def _renewal_if_due(renewal: TendGeneration, at: float, now: float) -> Decision:
 
 def _max_seconds_between_renewal_attempts(life: Life, now: float) -> float:
     """Return the longest pause between two attempts to renew a lease or token."""
-    return max(1.0, (life.ends - now) / 8)
+    return max(1.0, (life.expires_at - now) / 8)
 
 
 def _next_renewal_time(version: SecretVersion, life: Life) -> float:
@@ -451,8 +455,8 @@ def _next_renewal_time(version: SecretVersion, life: Life) -> float:
     """
     digest = hashlib.sha256(version.id.encode()).digest()
     share = RENEW_AT_TTL_SHARE + JITTER * digest[0] / 255
-    granted_at = life.ends - life.granted
-    return max(life.ends - life.granted * share, granted_at + MIN_RENEWAL_INTERVAL)
+    granted_at = life.expires_at - life.granted
+    return max(life.expires_at - life.granted * share, granted_at + MIN_RENEWAL_INTERVAL)
 
 
 def _next_step_for_unconfirmed_or_foreign_lease(
@@ -462,7 +466,7 @@ def _next_step_for_unconfirmed_or_foreign_lease(
 
     The bridge neither renews nor revokes such a lease.
     """
-    version = generation.mirror
+    version = generation.stored
     if generation.stage != GenerationStage.FOREIGN:
         return NextStep("it is looked up again")
     if may_retire:

@@ -104,7 +104,7 @@ def with_new_credential_or_hold(
             source.
     """
     if generations and _may_services_use_generation(generations[0]):
-        newest = generations[0].mirror
+        newest = generations[0].stored
         is_on_trial = not (newest.is_rollout_complete or newest.quarantined)
         if is_on_trial and rotation_schedule_of(target, generations, context).open:
             target = replace(target, is_rotation_unfinished=True)
@@ -137,14 +137,14 @@ def _decide_whether_to_issue(
     if pause:
         return _hold_for_paused_rotation(pause, generations, live, due, context)
     newest = generations[0]
-    if newest in live and needs_recreating(newest.mirror, target.secret, context.swarm):
-        return Reason.NEW_GENERATION, f"a file of {newest.mirror.docker_name} was removed"
+    if newest in live and needs_recreating(newest.stored, target.secret, context.swarm):
+        return Reason.NEW_GENERATION, f"a file of {newest.stored.docker_name} was removed"
     return _decide_whether_to_replace_newest(target, generations, live, due, context)
 
 
 def _may_services_use_generation(generation: Generation) -> bool:
     return generation.live and not (
-        has_generation_failed(generation.mirror) or generation.mirror.is_gone
+        has_generation_failed(generation.stored) or generation.stored.is_gone
     )
 
 
@@ -160,7 +160,7 @@ def _decide_whether_to_replace_newest(
     Args:
         live: The generations that are valid and have not failed, newest first.
     """
-    newest = generations[0].mirror
+    newest = generations[0].stored
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     cannot_be_tried = _is_suspect_without_rollback_target(newest, live)
 
@@ -234,7 +234,7 @@ def _hold_for_paused_rotation(
     context: Context,
 ) -> Hold | None:
     """Return a hold if a paused secret needs a new credential; None if it needs none yet."""
-    newest = generations[0].mirror
+    newest = generations[0].stored
     name = newest.secret
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     if not live:
@@ -271,7 +271,7 @@ def _decide_due_or_requested_rotation(
     """
     wanted = request_reason is not None or due.is_due(context.now)
     opening = due.delayed_by_windows_until(context.rollout.windows, context.now)
-    if may_issue_outside_windows(live[0].mirror, context.swarm):
+    if may_issue_outside_windows(live[0].stored, context.swarm):
         opening = None
     may_start = opening is None and not due.open
     if may_start and request_reason:
@@ -285,7 +285,7 @@ def _decide_due_or_requested_rotation(
             live, context
         )
     if wanted and opening is not None:
-        name = live[0].mirror.secret
+        name = live[0].stored.secret
         message = f"a new credential is issued at {timestamp(opening)} (rollout.windows)"
         return Hold(secret=name, reason=Reason.WINDOW_CLOSED, message=message, until=opening)
     return None
@@ -297,8 +297,8 @@ def _unfinished_rotation_hold(live: Sequence[Generation], context: Context) -> H
     The result is None if no former credential is still valid. It is also None while the newest
     credential is not yet good, since the status then reports its rollout instead.
     """
-    newest = live[0].mirror
-    former = [generation.mirror for generation in live[1:]]
+    newest = live[0].stored
+    former = [generation.stored for generation in live[1:]]
     if not newest.is_rollout_complete:
         return None  # its rollout is reported instead
     if not former:
@@ -362,7 +362,7 @@ def with_lost_credentials_replaced_together(
     for name, own in generations.items():
         for generation in own:
             if generation.is_retired_or_lost:
-                services = context.swarm.services_by_secret.get(generation.mirror.id, ())
+                services = context.swarm.services_by_secret.get(generation.stored.id, ())
                 locked_out[name].update(s.id for s in services if not s.is_job_never_updated)
     served: set[str] = set()
     for target in targets:
@@ -388,7 +388,7 @@ def _is_suspect_without_rollback_target(newest: SecretVersion, live: Iterable[Ge
     A suspect is normally tried once more by itself, after its service was rolled back. If no
     rollback is possible, that try never comes.
     """
-    return is_suspect(newest) and all(generation.mirror.quarantined for generation in live)
+    return is_suspect(newest) and all(generation.stored.quarantined for generation in live)
 
 
 def _is_service_stuck_on_expiring_credential(
@@ -399,9 +399,9 @@ def _is_service_stuck_on_expiring_credential(
     A credential that is already retired or lost counts too. This service needs a new credential,
     but no other rule would issue one if the newest is good for all other services.
     """
-    failed_ids = failed_service_ids(generations[0].mirror)
+    failed_ids = failed_service_ids(generations[0].stored)
     for former in generations[1:]:
-        services = context.swarm.services_by_secret.get(former.mirror.id, ())
+        services = context.swarm.services_by_secret.get(former.stored.id, ())
         if not any(service.id in failed_ids for service in services):
             continue
         if former.is_retired_or_lost or expires_soon(former, context):
@@ -425,7 +425,7 @@ def _decide_whether_to_issue_after_failure(
     - Otherwise the result is None, and the rules for ordinary rotations apply. In this case, a
       write to ``rotate_on`` counts only after the previous rotation has finished.
     """
-    newest = generations[0].mirror
+    newest = generations[0].stored
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     vault_request = pending_rotate_on_request(target, newest, context.vault)
     in_use = _generations_of_updatable_services(generations, context.swarm)
@@ -445,11 +445,11 @@ def _retry_or_hold_after_failure(
 ) -> tuple[Reason, str] | Hold:
     """Return the reason for replacing a failed generation now, or the hold until the next try."""
     newest = generations[0]
-    if newest.live and newest.hard_end is not None and expires_soon(newest, context):
+    if newest.live and newest.max_expiry is not None and expires_soon(newest, context):
         # Other services may run on it, and must not lose their credential.
-        return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(newest.hard_end)}"
+        return Reason.FORCED_BY_EXPIRY, f"it expires at {timestamp(newest.max_expiry)}"
 
-    version, now = newest.mirror, context.now
+    version, now = newest.stored, context.now
     tries = version.leased.tries if version.leased else 1
     marks = quarantines_caused_by_failures(version)
     failed_at = max(
@@ -511,7 +511,7 @@ def _time_to_issue_after_failure(
     """
     last_tries: list[float] = []  # shortly before a credential in use expires
     for generation in in_use:
-        forced_at, expiry = forced_rotation_time(generation, timeout), generation.hard_end
+        forced_at, expiry = forced_rotation_time(generation, timeout), generation.max_expiry
         if generation.live and forced_at is not None and expiry is not None:
             span = expiry - forced_at
             last_tries.extend(expiry - span * share for share in RETRY_SHARES_BEFORE_EXPIRY)
@@ -535,7 +535,7 @@ def _has_valid_rollback_target(newest: Generation, live: Iterable[Generation]) -
 
     A suspect does not count.
     """
-    return any(other is not newest and not is_suspect(other.mirror) for other in live)
+    return any(other is not newest and not is_suspect(other.stored) for other in live)
 
 
 def _generations_of_updatable_services(
@@ -547,7 +547,7 @@ def _generations_of_updatable_services(
     """
     in_use = []
     for generation in generations:
-        services = swarm.services_by_secret.get(generation.mirror.id, ())
+        services = swarm.services_by_secret.get(generation.stored.id, ())
         if any(not service.is_job_never_updated for service in services):
             in_use.append(generation)
     return in_use
@@ -568,12 +568,12 @@ def _invalid_generation_without_replacement(
     They need one if they cannot move to any of the existing generations.
     """
     newest = generations[0]
-    services_have_left = has_generation_failed(newest.mirror) or is_rolled_back_by_operator(
-        newest.mirror
+    services_have_left = has_generation_failed(newest.stored) or is_rolled_back_by_operator(
+        newest.stored
     )
     if newest.is_retired_or_lost and not services_have_left:
         return newest  # an older one may be valid, but services never return to it
-    if any(not generation.mirror.quarantined for generation in live):
+    if any(not generation.stored.quarantined for generation in live):
         return None  # services have a valid one to move to
     # As after an operator's rollback: the newest is valid but quarantined, and the older vanished.
     return next((g for g in generations if g.stage == GenerationStage.VANISHED), None)
@@ -641,9 +641,9 @@ def _with_new_generation(
 
     name, current = create.secret, usable[0]
     if _must_roll_back_before_rotating(usable, context):
-        message = f"a new credential waits for the rollback from {current.mirror.docker_name}"
+        message = f"a new credential waits for the rollback from {current.stored.docker_name}"
         hold = Hold(secret=name, reason=Reason.RETIRING, message=message, waits=True)
-        return replace(target, hold=hold, failing=current.mirror)
+        return replace(target, hold=hold, failing=current.stored)
     idle_role_rotation = idle_role_rotation_of(current, context)
     if idle_role_rotation and idle_role_rotation.imminent:
         # Vault would replace the new password before services could leave it again.
@@ -671,17 +671,17 @@ def _must_roll_back_before_rotating(usable: Sequence[Generation], context: Conte
     The bridge can then rotate B instead. A good password thus stays valid until a newer one is good
     (I4).
     """
-    newest, former = usable[0].mirror, usable[1:]
+    newest, former = usable[0].stored, usable[1:]
     if newest.is_rollout_complete:
         return False  # a failure on it counts against the service
     services = context.swarm.services_by_secret.get(newest.id, ())
     if any(service.is_job_never_updated for service in services):
         return False  # a job would keep the failing role, so no role would become free
     if not any(
-        g.mirror.is_rollout_complete and is_usable_and_not_expiring_soon(g, context) for g in former
+        g.stored.is_rollout_complete and is_usable_and_not_expiring_soon(g, context) for g in former
     ):
         return False  # no good password lasts until services could leave it again
-    return is_stalled_by_crashes(newest, [g.mirror for g in former], context.swarm, context.now)
+    return is_stalled_by_crashes(newest, [g.stored for g in former], context.swarm, context.now)
 
 
 def _hold_if_static_role_is_in_use(
@@ -694,7 +694,7 @@ def _hold_if_static_role_is_in_use(
     """
     if create.source.is_renewed_by_vault:
         return None  # a single role can only be rotated while it is in use
-    live = [generation.mirror for generation in generations if generation.live]
+    live = [generation.stored for generation in generations if generation.live]
     of_next_role = [v for v in live if v.leased and v.leased.role == create.role]
     why_needed = _why_password_is_needed(of_next_role, swarm)
     if why_needed is None:

@@ -96,7 +96,7 @@ def ids_safe_to_retire(
     swarm = context.swarm
     unused: list[SecretVersion] = []
     for generation in generations:
-        version = generation.mirror
+        version = generation.stored
         if generation.stage not in _RETIRABLE_STAGES or version.id in swarm.rollback_target_ids:
             continue
         if not swarm.is_used(version.id, ignorable_lost_task_ids(version, target, context)):
@@ -108,7 +108,9 @@ def ids_safe_to_retire(
         return frozenset()
     if rollback := swarm.pending_request(RequestCommand.ROLLBACK, name):
         # The generation that an operator wants to return to is about to be used again.
-        unused = [v for v in unused if v not in target.mirrors or v.identity.version != rollback.to]
+        unused = [
+            v for v in unused if v not in target.versions or v.identity.version != rollback.to
+        ]
     return _obsolete_or_surplus_generation_ids(unused, generations, target, swarm)
 
 
@@ -119,8 +121,8 @@ def _obsolete_or_surplus_generation_ids(
     swarm: SwarmView,
 ) -> frozenset[str]:
     """Return the ids of the unused generations that have no future use, or exceed the limit."""
-    alive = [g.mirror for g in generations if g.stage == GenerationStage.ALIVE]
-    valid_ids = {g.mirror.id for g in generations if not g.is_retired_or_lost}
+    alive = [g.stored for g in generations if g.stage == GenerationStage.ALIVE]
+    valid_ids = {g.stored.id for g in generations if not g.is_retired_or_lost}
     last_working = last_working_credential(v for v in target.all_versions if v.id in valid_ids)
     obsolete = frozenset(
         version.id
@@ -163,9 +165,9 @@ def _is_unused_generation_obsolete(
     # Somebody removed its Docker secrets, so no service can get it. KV is mirrored again instead.
     if version.is_gone and target.secret.leased:
         return True
-    if version not in target.mirrors:
+    if version not in target.versions:
         return _is_former_source_credential_obsolete(version, target, swarm)
-    newer = [v for v in alive if version.order < v.order and v in target.mirrors]
+    newer = [v for v in alive if version.order < v.order and v in target.versions]
     # A newer generation is good and no operator rolled it back. Or all its services are scaled
     # to 0, and may stay so for ever.
     if any(
@@ -189,8 +191,8 @@ def _is_former_source_credential_obsolete(
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # The generation stays until the configured source has a good version that is still valid.
     # After a return to an earlier role, that role's good version may have expired.
-    newest = target.mirrors[0] if target.mirrors else None
-    if newest is None or newest.id in target.ended or newest.id in target.unproven:
+    newest = target.versions[0] if target.versions else None
+    if newest is None or newest.id in target.retired_ids or newest.id in target.unproven:
         return False
     return _is_good_or_scaled_to_zero(newest, target, swarm)
 
@@ -249,7 +251,7 @@ def ignorable_lost_task_ids(
     """
     newer = [
         v
-        for v in (target.mirrors if target else ())
+        for v in (target.versions if target else ())
         if version.order < v.order and v.is_rollout_complete
     ]
     memory, now = context.memory, context.now
@@ -276,7 +278,7 @@ def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) ->
     """
     issued_by = version.identity.source
     configured = target.secret.source if target else issued_by
-    return (configured if configured.ending == issued_by.ending else issued_by).revokes
+    return (configured if configured.invalidation == issued_by.invalidation else issued_by).revokes
 
 
 # --- Revocation -----------------------------------------------------------------------------------
@@ -296,7 +298,7 @@ def plan_retirement(
     Args:
         absent: Ids of the tasks on down nodes that no longer count as using the credential.
     """
-    version = generation.mirror
+    version = generation.stored
     if context.swarm.is_credential_shared(version.id):
         return _retire_without_revoking(version, context.now)
     why = (
@@ -311,7 +313,9 @@ def plan_retirement(
     if version.identity.source.has_lease and generation.lease and generation.lease.renewable:
         grace = _grace_seconds(version, rules)
         chain = (mark, _action_to_shorten_or_revoke_lease(version, grace, why, absent))
-    return NextStep("it is being revoked", decision=Decision(chains=(chain,), ending=True))
+    return NextStep(
+        "it is being revoked", decision=Decision(chains=(chain,), is_credential_retiring=True)
+    )
 
 
 def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
@@ -320,7 +324,9 @@ def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
     The credential must stay valid, because another version holds it too.
     """
     chain: Chain = (action_to_mark_credential_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
-    return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), ending=True))
+    return NextStep(
+        SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), is_credential_retiring=True)
+    )
 
 
 def _grace_seconds(version: SecretVersion, rules: LeaseRules) -> float:
@@ -366,20 +372,20 @@ def step_for_retiring_generation(
         frozen: Whether revocations are suspended.
         revoke: Whether the bridge revokes the credential, instead of waiting for its expiry.
     """
-    version, lease = generation.mirror, generation.lease
+    version, lease = generation.stored, generation.lease
     if generation.unknown:
         return NextStep("it is looked up again")
     if lease is None:
         in_doubt = may_revocation_keep_user(version, context.world)
         return clean_up_after_lease(
-            generation, context.now, ends=not frozen, may_keep_user=in_doubt
+            generation, context.now, is_allowed=not frozen, may_keep_user=in_doubt
         )
     if version.leased and version.leased.unrevocable:
         why = "Vault has not stored it, and cannot revoke it"
-        return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
+        return NextStep("it expires", lease.expires_at, why, Decision(wake=(lease.expires_at,)))
     if not revoke:
         why = "nothing uses it, and `revoke` is not set"
-        return NextStep("it expires", lease.ends, why, Decision(wake=(lease.ends,)))
+        return NextStep("it expires", lease.expires_at, why, Decision(wake=(lease.expires_at,)))
     if not version.identity.source.has_lease:
         return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
     if is_revocation_stuck(lease, context.now):
@@ -400,7 +406,7 @@ def _next_step_for_retiring_lease(
     now = context.now
     grace_deadline = _grace_deadline(version, rules, context)
     # A bridge that is cut off from the swarm does not see the mark, and may undo each shortening.
-    is_kept_alive = lease.renewed and lease.ends - lease.granted > grace_deadline
+    is_kept_alive = lease.renewed and lease.expires_at - lease.granted > grace_deadline
     # Shortening is a renewal, which needs the role and the database user to exist. A revocation
     # needs neither, so it takes over if Vault refuses, or keeps failing until the grace is over.
     shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
@@ -409,26 +415,27 @@ def _next_step_for_retiring_lease(
     if lease.renewable and not gave_up and not is_kept_alive:
         grace = _grace_seconds(version, rules)
         deadline = now + grace
-    elif now < grace_deadline < lease.ends:
+    elif now < grace_deadline < lease.expires_at:
         # Vault cannot shorten it, so the bridge waits out the grace and then revokes it.
         waiting = Decision(
-            wake=(grace_deadline,), ending=grace_deadline <= now + MAX_WAIT_FOR_EXPIRY
+            wake=(grace_deadline,),
+            is_credential_retiring=grace_deadline <= now + MAX_WAIT_FOR_EXPIRY,
         )
         return NextStep("its lease is revoked", grace_deadline, decision=waiting)
     else:
         grace = 0.0
         deadline = max(grace_deadline, now)
     action = None
-    if lease.ends > deadline + GRACE_TOLERANCE and not frozen:
+    if lease.expires_at > deadline + GRACE_TOLERANCE and not frozen:
         why = _why_revoked_before_rollout(version, context.swarm) or "it is marked for revocation"
         action = _action_to_shorten_or_revoke_lease(version, grace, why, absent)
-    wake = (lease.ends + 0.5, grace_deadline) if action else (lease.ends + 0.5,)
+    wake = (lease.expires_at + 0.5, grace_deadline) if action else (lease.expires_at + 0.5,)
     decision = Decision(
         chains=each_action_in_own_chain(action),
         wake=wake,
-        ending=lease.ends <= now + MAX_WAIT_FOR_EXPIRY,
+        is_credential_retiring=lease.expires_at <= now + MAX_WAIT_FOR_EXPIRY,
     )
-    return NextStep("its credential expires", lease.ends, decision=decision)
+    return NextStep("its credential expires", lease.expires_at, decision=decision)
 
 
 def _revoke_or_rotate_after_grace(
@@ -446,7 +453,7 @@ def _revoke_or_rotate_after_grace(
     if not revoke_first and context.swarm.is_credential_shared(version.id):
         return _retire_without_revoking(version, now)  # a renamed secret has taken it over since
     grace_deadline = _grace_deadline(version, rules, context)
-    if version.identity.source.ending == InvalidatedBy.ROTATION:
+    if version.identity.source.invalidation == InvalidatedBy.ROTATION:
         step, following = CredentialStep.ROTATE, f"the static role {leased.role} is rotated"
         why = "nothing uses its password any more"
     else:
@@ -461,14 +468,15 @@ def _revoke_or_rotate_after_grace(
         put = {UNREVOCABLE: timestamp(now)}
         note = Annotate.for_version(version, reason=failure.reason, why=failure.message, put=put)
         return NextStep(
-            "it expires", decision=Decision(chains=each_action_in_own_chain(note), ending=True)
+            "it expires",
+            decision=Decision(chains=each_action_in_own_chain(note), is_credential_retiring=True),
         )
     due = now >= grace_deadline and not frozen
     ending = failure is None or failure.passes  # else it is held until somebody acts
     decision = Decision(
         chains=each_action_in_own_chain(revocation if due else None),
         wake=(grace_deadline,),
-        ending=ending,
+        is_credential_retiring=ending,
     )
     return NextStep(following, max(grace_deadline, now), decision=decision)
 
@@ -483,7 +491,7 @@ def _why_revoked_before_rollout(version: SecretVersion, swarm: SwarmView) -> str
 
 def is_revocation_stuck(lease: Life, now: float) -> bool:
     """Return whether Vault still has a lease that it should have revoked by now."""
-    return bool(lease.failed) or lease.ends + REVOCATION_OVERDUE_AFTER < now
+    return bool(lease.failed) or lease.expires_at + REVOCATION_OVERDUE_AFTER < now
 
 
 def _next_step_for_stuck_revocation(version: SecretVersion, lease: Life, now: float) -> NextStep:
@@ -504,8 +512,10 @@ def _next_step_for_stuck_revocation(version: SecretVersion, lease: Life, now: fl
         following = "somebody must revoke it"
         outlook = f". Vault has given up ({lease.failed})"
     hold = failed_revocation_hold(version, outlook)
-    vault_retries = not lease.failed and now < lease.ends + VAULT_RETRY_PERIOD
-    return NextStep(following, decision=Decision(holds=(hold,), ending=vault_retries))
+    vault_retries = not lease.failed and now < lease.expires_at + VAULT_RETRY_PERIOD
+    return NextStep(
+        following, decision=Decision(holds=(hold,), is_credential_retiring=vault_retries)
+    )
 
 
 def failed_revocation_hold(version: SecretVersion, suffix: str = "") -> Hold:
@@ -521,7 +531,7 @@ def failed_revocation_hold(version: SecretVersion, suffix: str = "") -> Hold:
 
 
 def clean_up_after_lease(
-    generation: Generation, now: float, *, ends: bool, may_keep_user: bool = False
+    generation: Generation, now: float, *, is_allowed: bool, may_keep_user: bool = False
 ) -> NextStep:
     """Return the next step for a generation whose credential is gone in Vault.
 
@@ -529,27 +539,27 @@ def clean_up_after_lease(
     expired but Vault fails to revoke it, that is reported instead.
 
     Args:
-        ends: Whether the clean-up may happen now; false while the version is still needed, or while
-            revocations are suspended.
+        is_allowed: Whether the clean-up may happen now; false while the version is still needed, or
+            while revocations are suspended.
         may_keep_user: Whether the role's statements may have left the database user.
     """
-    version = generation.mirror
+    version = generation.stored
     if generation.lease and is_revocation_stuck(generation.lease, now):
         return _next_step_for_stuck_revocation(version, generation.lease, now)
-    if not ends:
+    if not is_allowed:
         return NextStep("it is gone in Vault; services leave it")
     foreign = generation.custody is not None and generation.custody.foreign
     action: TendGeneration | Annotate | None = None
     if generation.lease_gone and generation.custody and not foreign:
         action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
     elif generation.lease_gone and (generation.custody_gone or foreign):
-        why = _WHY_INVALID_MESSAGES[version.identity.source.ending]
+        why = _WHY_INVALID_MESSAGES[version.identity.source.invalidation]
         if may_keep_user:
             why += ", but its user may still log in"
         action = action_to_mark_credential_ended(version, now, why)
     return NextStep(
         "its Docker secret is removed",
-        decision=Decision(chains=each_action_in_own_chain(action), ending=True),
+        decision=Decision(chains=each_action_in_own_chain(action), is_credential_retiring=True),
     )
 
 

@@ -62,14 +62,14 @@ def with_static_roles_of_one_user_held(target: SecretTarget, context: Context) -
     hold = hold_for_static_roles_of_one_user(secret.name, secret.source, roles)
     if hold is None:
         return target
-    if target.mirrors and isinstance(create, MintGeneration) and not create.rotate:
+    if target.versions and isinstance(create, MintGeneration) and not create.rotate:
         return target  # Vault has rotated the role in use, and services need that password (I17)
     return replace(target, create=None, hold=hold)
 
 
 def is_rotation_of_role_unsafe(generation: Generation, context: Context) -> bool:
     """Return whether revoking a static password would change that of the other role too."""
-    version, source = generation.mirror, generation.mirror.identity.source
+    version, source = generation.stored, generation.stored.identity.source
     if generation.lease is None or source.has_lease:
         return False
     roles = context.vault.paths.get(source)
@@ -85,15 +85,15 @@ def needed_lease_of_same_user(
         generations: All generations of the secret, newest first.
         due_ids: Ids of the generations that nothing needs any more.
     """
-    version = generation.mirror
+    version = generation.stored
     is_needed = not generation.is_retired_or_lost and version.id not in due_ids
     for other in generations:
-        if other.is_retired_or_lost or other.mirror.id in due_ids:
+        if other.is_retired_or_lost or other.stored.id in due_ids:
             continue
-        if is_needed and other.mirror.order < version.order:
+        if is_needed and other.stored.order < version.order:
             continue  # neither is revoked, and the older of the two reports it
-        if are_leases_of_one_user(version, other.mirror):
-            return other.mirror
+        if are_leases_of_one_user(version, other.stored):
+            return other.stored
     return None
 
 
@@ -104,11 +104,11 @@ def hold_for_leases_of_one_user(
     needed = needed_lease_of_same_user(generation, generations, due_ids)
     if needed is None:
         return None
-    version, newest = generation.mirror, generations[0]
-    has_other_user = newest.mirror.id != version.id and not are_leases_of_one_user(
-        version, newest.mirror
+    version, newest = generation.stored, generations[0]
+    has_other_user = newest.stored.id != version.id and not are_leases_of_one_user(
+        version, newest.stored
     )
-    if has_other_user and newest.live and not newest.mirror.quarantined:
+    if has_other_user and newest.live and not newest.stored.quarantined:
         return None
     message = leases_of_one_user_message(version, needed)
     return Hold(secret=version.secret, reason=Reason.SHARED_USER, message=message)
@@ -136,7 +136,7 @@ def are_leases_of_one_user(one: SecretVersion, other: SecretVersion) -> bool:
 def _connection_of(version: SecretVersion) -> tuple[object, ...] | None:
     """Return where a lease's user exists; None if the lease is not known to be of a database."""
     role = version.lease_role
-    location = UserLocation.read(version.leased.user_place) if version.leased else None
+    location = UserLocation.read(version.leased.user_location) if version.leased else None
     if role is None or location is None:
         return None
     return role.namespace, role.mount, location.connection, location.created_in

@@ -65,15 +65,16 @@ class Generation:
     Times are seconds since the epoch.
 
     Attributes:
-        mirror: The version whose Docker secret holds the credential.
+        stored: The version whose Docker secret holds the credential.
         lease, custody: The lifetimes of its lease and of its custody token, if Vault found them.
         lease_gone, custody_gone: Whether Vault answered that the lease or the token does not exist.
-        hard_end: Its maximum expiry: the earliest of all limits on its lifetime, such as those of
+        max_expiry: Its maximum expiry: the earliest of all limits on its lifetime, such as those of
             its lease and of its custody token; None if unknown.
-        longest: When the lease reaches its role's ``max_ttl``, which is one limit on ``hard_end``;
-            None if unknown.
+        longest: When the lease reaches its role's ``max_ttl``, which is one limit on
+            ``max_expiry``; None if unknown.
         unknown: Why the credential could not be looked up; None if it could.
-        trouble: The error with which Vault refuses to renew its lease; empty if there is none.
+        renewal_error: The error with which Vault refuses to renew its lease; empty if there is
+            none.
         ready_at: The time from which its credential works; None once that has passed.
         outdated: Why it must be replaced now although it is valid; else empty.
         final: Why no new credential would last longer than this one; else empty.
@@ -85,16 +86,16 @@ class Generation:
             renewal has succeeded since.
     """
 
-    mirror: SecretVersion
+    stored: SecretVersion
     stage: GenerationStage
     lease: Life | None = None
     custody: Life | None = None
     lease_gone: bool = False
     custody_gone: bool = False
-    hard_end: float | None = None
+    max_expiry: float | None = None
     longest: float | None = None
     unknown: Unknown | None = None
-    trouble: str = ""
+    renewal_error: str = ""
     ready_at: float | None = None
     outdated: str = ""
     final: str = ""
@@ -130,7 +131,7 @@ class Generation:
         """
         if self.renewals_in_doubt_since is None or self.lease is None:
             return expected
-        return self.lease.ends if expected is None else min(self.lease.ends, expected)
+        return self.lease.expires_at if expected is None else min(self.lease.expires_at, expected)
 
 
 def generation_of(version: SecretVersion, context: Context) -> Generation:
@@ -149,7 +150,7 @@ def _why_credential_no_longer_works(generation: Generation, context: Context) ->
 
     Examples are a refused login and a revoked issuer. An outage does not count as evidence.
     """
-    version = generation.mirror
+    version = generation.stored
     if version.leased and version.leased.dead:
         return version.leased.dead
     if generation.revoked_issuer:
@@ -162,7 +163,7 @@ def _why_credential_no_longer_works(generation: Generation, context: Context) ->
 
 def why_credential_was_lost(generation: Generation) -> str:
     """Return a message that says how a credential became invalid without the bridge revoking it."""
-    version = generation.mirror
+    version = generation.stored
     if generation.dead:
         return f"the credential of {version.docker_name} no longer works: {generation.dead}"
     return version.identity.source.vanished(version.docker_name, version.leased)
@@ -171,8 +172,8 @@ def why_credential_was_lost(generation: Generation) -> str:
 def _generation_from_labels_and_vault(version: SecretVersion, context: Context) -> Generation:
     """Build a version's ``Generation``, judging its stage by its labels and by Vault's answers."""
     leased, view = version.leased, context.vault.generations.get(version.id)
-    if leased is None or leased.ended:
-        return Generation(mirror=version, stage=GenerationStage.ENDED)
+    if leased is None or leased.gone_at:
+        return Generation(stored=version, stage=GenerationStage.ENDED)
     if not version.identity.source.has_lease:
         return _generation_without_lease(version, leased, context)
     generation = _generation_from_latest_lookup(version, view)
@@ -191,7 +192,7 @@ def _generation_from_labels_and_vault(version: SecretVersion, context: Context) 
             generation, stage=GenerationStage.VANISHED if confirmed else GenerationStage.DOUBTFUL
         )
     lease = generation.lease
-    if lease and (lease.ends <= context.now or lease.failed):
+    if lease and (lease.expires_at <= context.now or lease.failed):
         return replace(generation, stage=GenerationStage.VANISHED)
     return _with_expiry_and_renewal_state(generation, context)
 
@@ -208,7 +209,7 @@ def _generation_from_latest_lookup(
     lease, custody = (result if isinstance(result, Life) else None for result in results)
     lease_gone, custody_gone = (isinstance(result, Gone) for result in results)
     return Generation(
-        mirror=version,
+        stored=version,
         stage=GenerationStage.ALIVE,
         lease=lease,
         custody=custody,
@@ -227,7 +228,7 @@ def _does_lease_belong_to_somebody_else(generation: Generation) -> bool:
     """
     custody, unknown = generation.custody, generation.unknown
     foreign_custody = (
-        custody is not None and custody.foreign and not generation.mirror.identity.source.leased
+        custody is not None and custody.foreign and not generation.stored.identity.source.leased
     )
     return foreign_custody or (unknown is not None and unknown.foreign)
 
@@ -237,17 +238,17 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
 
     The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
     """
-    version, lease, custody = generation.mirror, generation.lease, generation.custody
+    version, lease, custody = generation.stored, generation.lease, generation.custody
     backoff = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
     if backoff and not backoff.passes:
-        generation = replace(generation, trouble=backoff.message)
+        generation = replace(generation, renewal_error=backoff.message)
     source = version.lease_role
     role = context.vault.role(source) if source else None
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
     generation = replace(
         generation,
-        hard_end=_max_expiry(generation, role),
+        max_expiry=_max_expiry(generation, role),
         ready_at=_credential_usable_from(version, context),
         renewals_in_doubt_since=_renewals_in_doubt_since(generation, context),
     )
@@ -264,12 +265,12 @@ def _renewals_in_doubt_since(generation: Generation, context: Context) -> float 
     login of Vault to the database, so they may fail too. A successful renewal ends the doubt.
     """
     lease = generation.lease
-    failure = context.memory.backoffs.get(backoff_key_for_issuing(generation.mirror.secret))
+    failure = context.memory.backoffs.get(backoff_key_for_issuing(generation.stored.secret))
     if lease is None or failure is None or failure.since is None:
         return None
     if failure.reason not in (Reason.VAULT_REFUSED, Reason.DATABASE_UNREACHABLE):
         return None
-    granted_at = lease.ends - lease.granted
+    granted_at = lease.expires_at - lease.granted
     return failure.since if granted_at < failure.since else None
 
 
@@ -289,12 +290,12 @@ def _generation_without_lease(
     """
     state = _password_or_certificate_state(version, context)
     generation = Generation(
-        mirror=version,
+        stored=version,
         stage=GenerationStage.ALIVE,
         lease=state.life,
-        lease_gone=state.over,
-        custody_gone=state.over,
-        hard_end=state.hard_end,
+        lease_gone=state.is_invalid,
+        custody_gone=state.is_invalid,
+        max_expiry=state.max_expiry,
         unknown=state.unknown,
         outdated=state.outdated,
         final=state.final,
@@ -305,7 +306,7 @@ def _generation_without_lease(
         return replace(generation, stage=GenerationStage.RETIRING)
     if state.unknown:
         return replace(generation, stage=GenerationStage.UNKNOWN)
-    return replace(generation, stage=GenerationStage.VANISHED) if state.over else generation
+    return replace(generation, stage=GenerationStage.VANISHED) if state.is_invalid else generation
 
 
 def _password_or_certificate_state(version: SecretVersion, context: Context) -> CredentialState:
@@ -318,20 +319,20 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
     source, memory, now = version.identity.source, context.memory, context.now
     document, queried_at = context.vault.paths.get(source), context.vault.queried_at(source)
     started = memory.event_time(version.id, parse_nanoseconds(version.identity.created) / 1e9, now)
-    if source.ending == InvalidatedBy.ROTATION:
+    if source.invalidation == InvalidatedBy.ROTATION:
         is_fresh = queried_at > memory.first_observed_at(version.id, now)
-        state = source.state_of(version, document, started, looked=is_fresh)
+        state = source.state_of(version, document, started, is_document_fresh=is_fresh)
         replaced = state.unknown and _has_newer_password_of_same_role(version, context)
-        return CredentialState(None, over=True) if replaced else state
+        return CredentialState(None, is_invalid=True) if replaced else state
     is_fresh = queried_at > memory.event_time(version.id, version.created, now)
-    state = source.state_of(version, document, started, looked=is_fresh)
+    state = source.state_of(version, document, started, is_document_fresh=is_fresh)
     observed = _generation_from_latest_lookup(version, context.vault.generations.get(version.id))
-    if observed.lease_gone or (state.life and state.life.ends <= now):
-        return CredentialState(None, state.hard_end, over=True)
+    if observed.lease_gone or (state.life and state.life.expires_at <= now):
+        return CredentialState(None, state.max_expiry, is_invalid=True)
     if observed.lease and observed.lease.revoked_issuer:
         state = replace(state, revoked_issuer=observed.lease.revoked_issuer)
-    if state.hard_end is not None and state.hard_end <= now:
-        state = replace(state, rejected=f"its chain expired at {timestamp(state.hard_end)}")
+    if state.max_expiry is not None and state.max_expiry <= now:
+        state = replace(state, rejected=f"its chain expired at {timestamp(state.max_expiry)}")
     return replace(state, unknown=state.unknown or observed.unknown)
 
 
@@ -357,7 +358,7 @@ def did_missing_credential_expire(version: SecretVersion, context: Context) -> b
         # A certificate's expiry is known without any lookup.
         expiry = parse_seconds(version.leased.expires)
     elif view and isinstance(view.lease, Life):
-        expiry = view.lease.ends
+        expiry = view.lease.expires_at
     else:
         expiry = remembered_expiry(version, context.memory)
     first_missed = context.memory.vanished.get(version.id, context.now)
@@ -382,16 +383,16 @@ def _max_expiry(generation: Generation, role: Document | Unreadable | None) -> f
     expiries: list[float] = []
     if generation.longest is not None:
         expiries.append(generation.longest)  # the role's max_ttl
-    if lease and (generation.trouble or not lease.renewable):
-        expiries.append(lease.ends)  # Vault refuses to renew it
-    elif lease and _did_renewal_grant_shorter_ttl(generation.mirror, lease, role):
-        expiries.append(lease.ends)  # the latest renewal has reached a maximum
+    if lease and (generation.renewal_error or not lease.renewable):
+        expiries.append(lease.expires_at)  # Vault refuses to renew it
+    elif lease and _did_renewal_grant_shorter_ttl(generation.stored, lease, role):
+        expiries.append(lease.expires_at)  # the latest renewal has reached a maximum
     if custody and custody.foreign:
-        expiries.append(custody.ends)  # the bridge never renews it
+        expiries.append(custody.expires_at)  # the bridge never renews it
     elif custody and custody.longest:
         expiries.append(custody.started + custody.longest)  # the token's explicit maximum
     elif custody and custody.renewed and not custody.period:
-        expiries.append(custody.ends)  # only a periodic token is renewed again
+        expiries.append(custody.expires_at)  # only a periodic token is renewed again
     return min(expiries, default=None)
 
 
@@ -419,10 +420,10 @@ def forced_rotation_time(generation: Generation, timeout: float) -> float | None
     It is never in the first half of the credential's lifetime. Otherwise a short-lived credential
     would be replaced as soon as it was issued, again and again.
     """
-    if generation.hard_end is None or generation.lease is None:
+    if generation.max_expiry is None or generation.lease is None:
         return None
-    half = (generation.lease.started + generation.hard_end) / 2
-    return max(generation.hard_end - 2 * timeout, half)
+    half = (generation.lease.started + generation.max_expiry) / 2
+    return max(generation.max_expiry - 2 * timeout, half)
 
 
 def expires_soon(generation: Generation, context: Context) -> bool:
@@ -431,15 +432,15 @@ def expires_soon(generation: Generation, context: Context) -> bool:
     return forced_at is not None and forced_at <= context.now
 
 
-def lease_renewal_action(version: SecretVersion, patience: float = 0.0) -> TendGeneration:
+def lease_renewal_action(version: SecretVersion, max_retry_delay: float = 0.0) -> TendGeneration:
     """Return the action that renews a generation's lease.
 
-    ``patience`` is the longest delay before a failed renewal is retried, in seconds. With 0, the
-    usual backoff applies.
+    ``max_retry_delay`` is the longest delay before a failed renewal is retried, in seconds. With 0,
+    the usual backoff applies.
     """
     why = "the lease is due for renewal"
     return lease_action(
-        version, CredentialStep.RENEW_LEASE, Reason.LEASE_KEPT, why, patience=patience
+        version, CredentialStep.RENEW_LEASE, Reason.LEASE_KEPT, why, max_retry_delay=max_retry_delay
     )
 
 
@@ -469,7 +470,7 @@ def lease_action(
     why: str,
     *,
     grace: float = 0.0,
-    patience: float = 0.0,
+    max_retry_delay: float = 0.0,
     absent: frozenset[str] = frozenset(),
     even_used: bool = False,
     at: float = 0.0,
@@ -478,7 +479,7 @@ def lease_action(
 
     Args:
         grace: When shortening a lease: the seconds that it has left afterwards.
-        patience: When renewing: the longest delay before a retry, in seconds.
+        max_retry_delay: When renewing: the longest delay before a retry, in seconds.
         absent: Ids of the tasks on down nodes that no longer count as using the credential.
         even_used: When revoking: whether to do so even while the credential is in use.
         at: When retiring: the time to write into the label, in seconds since the epoch.
@@ -491,7 +492,7 @@ def lease_action(
         reason=reason,
         why=why,
         grace=grace,
-        patience=patience,
+        max_retry_delay=max_retry_delay,
         absent=absent,
         even_used=even_used,
         at=at,

@@ -41,12 +41,12 @@ def _user_after_revocation(version: SecretVersion, world: World) -> UnconfirmedU
     for other in world.swarm.versions_of(version.instance, version.secret):
         if noted := _note_on(other, version):
             return noted  # a later correction of the role no longer reaches this user
-    if leased.ended or world.vault.inferred:
+    if leased.gone_at or world.vault.inferred:
         return None
     role = world.vault.role(version.lease_role) if version.lease_role else None
     # Without its role, Vault revokes a lease by the statements that it was issued with.
     location = UserLocation.read(
-        role.user_place if isinstance(role, RoleDocument) else leased.user_place
+        role.user_location if isinstance(role, RoleDocument) else leased.user_location
     )
     if location is None:
         return None
@@ -65,7 +65,7 @@ def users_whose_sessions_would_stay(versions: Iterable[SecretVersion]) -> list[U
     users = []
     for version in versions:
         leased = version.leased
-        location = UserLocation.read(leased.user_place) if leased and leased.is_tracked else None
+        location = UserLocation.read(leased.user_location) if leased and leased.is_tracked else None
         if location and location.keeps_sessions_on:
             name = _user_of(version)
             users.append(UnconfirmedUser(name=name, sessions_on=location.keeps_sessions_on))
@@ -77,15 +77,15 @@ def next_step_to_note_unconfirmed_user(
 ) -> NextStep | None:
     """Return the step that notes the user of a revoked lease on ``newest``; None if not needed."""
     is_retiring_or_lost = generation.stage in (GenerationStage.RETIRING, GenerationStage.VANISHED)
-    if not (is_retiring_or_lost and generation.lease_gone) or _note_on(newest, generation.mirror):
+    if not (is_retiring_or_lost and generation.lease_gone) or _note_on(newest, generation.stored):
         return None
-    user = _user_after_revocation(generation.mirror, context.world)
+    user = _user_after_revocation(generation.stored, context.world)
     if user is None:
         return None
     why = f"the user {user.name} may still {'log in' if user.may_log_in else 'have open sessions'}"
     put = unconfirmed_users_label((*_noted_users(newest), user))
     note = Annotate.for_version(newest, reason=Reason.REVOCATION_FAILED, why=why, put=put)
-    decision = Decision(chains=each_action_in_own_chain(note), ending=True)
+    decision = Decision(chains=each_action_in_own_chain(note), is_credential_retiring=True)
     return NextStep("its user is noted", decision=decision)
 
 

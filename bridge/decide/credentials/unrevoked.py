@@ -47,7 +47,7 @@ def hold_if_due_revocation_is_skipped(
         frozen: Whether its revocation is suspended because many secrets or leases are missing in
             Vault (I9).
     """
-    version = generation.mirror
+    version = generation.stored
     if not is_revoked_by_bridge(version, target):
         return None  # this source's credentials are left to expire
     is_due = version.id in due_ids or generation.stage == GenerationStage.RETIRING
@@ -79,7 +79,7 @@ def _failed_lookup_hold(
     if error.is_vault_unavailable and target:
         return None  # the secret itself reports the outage
     is_tracked = version.leased is not None and version.leased.is_tracked
-    if not is_tracked and (target is None or version not in target.mirrors):
+    if not is_tracked and (target is None or version not in target.versions):
         return None  # a leftover with no lease or certificate to revoke
     # A former namespace or static role is out of the bridge's reach, by the operator's own edit.
     is_unconfigured = error.reason == Reason.UNMAPPED
@@ -95,7 +95,7 @@ def _leftover_alias_hold(
 
     Such an alias still holds the credential, and the bridge will never switch it to a newer one.
     """
-    version = generation.mirror
+    version = generation.stored
     if generation.is_retired_or_lost or not is_revocation_requested(version, context.swarm):
         return None
     # A configured alias will be switched to a newer version, which frees this one.

@@ -26,12 +26,12 @@ def with_usable_generation(target: SecretTarget, generations: Sequence[Generatio
     lists the generations that services must not get.
     """
     usable = [g for g in generations if not g.is_retired_or_lost]
-    former = {v.id for v in target.others if v.leased and v.leased.ended}
+    former = {v.id for v in target.others if v.leased and v.leased.gone_at}
     target = _with_unusable_generations_marked(target, generations)
     return replace(
         target,
-        vault_version=target.mirrors[0].identity.version if target.mirrors else None,
-        current=usable[0].mirror.identity if usable else None,
+        vault_version=target.versions[0].identity.version if target.versions else None,
+        current=usable[0].stored.identity if usable else None,
         destroyed=target.destroyed | former,
     )
 
@@ -44,12 +44,14 @@ def with_former_role_generations(
     A credential is unusable if it is retired or lost, or if the latest lookup did not find it. No
     service is then rolled back to it.
     """
-    withheld_ids = {g.mirror.id for g in former if g.is_withheld}
+    withheld_ids = {g.stored.id for g in former if g.is_withheld}
     doubtful = {
-        g.mirror.id: _not_yet_usable_hold(g) for g in former if g.stage == GenerationStage.DOUBTFUL
+        g.stored.id: _not_yet_usable_hold(g) for g in former if g.stage == GenerationStage.DOUBTFUL
     }
     return replace(
-        target, ended=target.ended | withheld_ids, unproven={**target.unproven, **doubtful}
+        target,
+        retired_ids=target.retired_ids | withheld_ids,
+        unproven={**target.unproven, **doubtful},
     )
 
 
@@ -64,12 +66,12 @@ def _with_unusable_generations_marked(
     - ``unproven``: the generations that no service may get yet, each with its hold.
     - ``destroyed``: the generations whose Docker secret may be removed.
     """
-    removable_ids = {g.mirror.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
+    removable_ids = {g.stored.id for g in generations[1:] if g.stage == GenerationStage.ENDED}
     return replace(
         target,
-        ended=frozenset(g.mirror.id for g in generations if g.is_withheld),
+        retired_ids=frozenset(g.stored.id for g in generations if g.is_withheld),
         unproven={
-            g.mirror.id: _not_yet_usable_hold(g)
+            g.stored.id: _not_yet_usable_hold(g)
             for g in generations
             if not g.is_retired_or_lost
             and (g.stage != GenerationStage.ALIVE or g.ready_at or g.rejected)
@@ -90,7 +92,7 @@ def with_leases_from_kv_checked(
     newest = generations[0] if generations else None
     if newest is None or target.hold or target.create:
         return target
-    name, version = target.secret.name, newest.mirror
+    name, version = target.secret.name, newest.stored
     if newest.stage == GenerationStage.FOREIGN:
         message = (
             f"{version.docker_name} names a lease or a token that is not this bridge's: its token"
@@ -107,10 +109,10 @@ def with_leases_from_kv_checked(
         )
     if newest.stage in (GenerationStage.DOUBTFUL, GenerationStage.UNKNOWN):
         return replace(target, hold=_not_yet_usable_hold(newest))
-    if expires_soon(newest, context) and newest.hard_end is not None:
+    if expires_soon(newest, context) and newest.max_expiry is not None:
         message = (
             f"the lease of {version.docker_name} expires at"
-            f" {timestamp(newest.hard_end)} and cannot be renewed:"
+            f" {timestamp(newest.max_expiry)} and cannot be renewed:"
             f" {target.secret.source} needs another"
         )
         return replace(target, hold=Hold(secret=name, reason=Reason.LEASE_ENDING, message=message))
@@ -119,7 +121,7 @@ def with_leases_from_kv_checked(
 
 def _not_yet_usable_hold(generation: Generation) -> Hold:
     """Return the hold that says why no service may get a generation yet."""
-    version = generation.mirror
+    version = generation.stored
     unknown = None if generation.stage == GenerationStage.DOUBTFUL else generation.unknown
     if generation.stage == GenerationStage.PROVISIONAL:
         message = (
@@ -189,12 +191,12 @@ def failed_service_ids(version: SecretVersion) -> set[str]:
     An empty string in the result means that it is quarantined for all services. A quarantine does
     not count if the version is only a suspect.
     """
-    return set(version.quarantines(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
+    return set(version.quarantine_messages(QuarantineCause.FAILURE, QuarantineCause.SERVICE))
 
 
 def quarantines_caused_by_failures(version: SecretVersion) -> list[Quarantine]:
     """Return a version's quarantines, except those that an operator set."""
-    return [mark for mark in version.asides.values() if mark.by != QuarantineCause.OPERATOR]
+    return [mark for mark in version.quarantines.values() if mark.by != QuarantineCause.OPERATOR]
 
 
 def is_suspect(version: SecretVersion) -> bool:
@@ -202,12 +204,12 @@ def is_suspect(version: SecretVersion) -> bool:
 
     For example, the failed update also brought a new version of another secret.
     """
-    return bool(version.quarantines(QuarantineCause.SUSPECT))
+    return bool(version.quarantine_messages(QuarantineCause.SUSPECT))
 
 
 def is_rolled_back_by_operator(version: SecretVersion) -> bool:
     """Return whether an operator has quarantined a generation, for any service."""
-    return bool(version.quarantines(QuarantineCause.OPERATOR))
+    return bool(version.quarantine_messages(QuarantineCause.OPERATOR))
 
 
 def last_working_credential(valid: Iterable[SecretVersion]) -> SecretVersion | None:
@@ -255,5 +257,5 @@ def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
 
     Generations that an operator has rolled back are included only if there is no other.
     """
-    live = [g for g in generations if g.live and not has_generation_failed(g.mirror)]
-    return [g for g in live if not is_rolled_back_by_operator(g.mirror)] or live
+    live = [g for g in generations if g.live and not has_generation_failed(g.stored)]
+    return [g for g in live if not is_rolled_back_by_operator(g.stored)] or live

@@ -14,7 +14,7 @@ from bridge.decide.credentials.unconfirmed_users import may_revocation_keep_user
 
 def may_still_work(generation: Generation, context: Context) -> bool:
     """Return whether a generation is retired or lost, but is not known to be invalid."""
-    version, leased = generation.mirror, generation.mirror.leased
+    version, leased = generation.stored, generation.stored.leased
     if leased is None or not generation.is_retired_or_lost or generation.dead or leased.dead:
         return False
     if not _is_gone_in_vault(generation):

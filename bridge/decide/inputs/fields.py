@@ -33,7 +33,7 @@ def with_mirrored_fields(secret: DesiredSecret, instance: str, swarm: SwarmView)
     if not secret.content.every_field:
         return secret
     for version in swarm.versions_of(instance, secret.name):
-        is_usable = not (version.is_quarantined_for_all or version.outlived)
+        is_usable = not (version.is_quarantined_for_all or version.is_lost_in_restore)
         if is_usable and version.file and version.identity.source == secret.source:
             return secret.with_fields(version.as_stored_in_labels.files)
     # Until the first version, a field that a service asks for is presumed to exist.

@@ -40,7 +40,7 @@ def infer_vault_view(
     if vault_errors is not None:
         paths = _with_roles_assumed_readable(paths, desired, swarm)
     vault_errors = vault_errors or {}
-    alive = Life(started=now, ends=now + _A_DAY, granted=_A_DAY, renewed=True)
+    alive = Life(started=now, expires_at=now + _A_DAY, granted=_A_DAY, renewed=True)
     generations = {v.id: GenerationView(now, alive, alive) for v in swarm.versions if v.leased}
     names = {secret.name for secret in desired.secrets}
     return VaultView(

@@ -81,12 +81,12 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
     ``world``.
     """
     configured = with_fields_of_entries(configured, world.swarm)
-    labelled = [service for service in world.swarm.services if service.asks]
+    labelled = [service for service in world.swarm.services if service.secret_requests]
     if not (labelled or configured.trees):
         return ResolvedConfiguration(configured)
     adopts = {
         name: request
-        for name, request in world.swarm.wishes.items()
+        for name, request in world.swarm.operator_requests.items()
         if request.do == RequestCommand.ADOPT
     }
     expanded_trees = expand_trees(
@@ -117,7 +117,10 @@ def _requested_secret_names(
     A label counts only if ``grants`` allows its service to request that name.
     """
     granted = {
-        n for s in labelled for n in s.asks if may_request_secret_by_label(grants, s.name, n)
+        n
+        for s in labelled
+        for n in s.secret_requests
+        if may_request_secret_by_label(grants, s.name, n)
     }
     return granted.union(name for name, request in adopts.items() if not request.refused)
 
@@ -151,7 +154,7 @@ def _resolve_labels_that_request_secrets(
     """
     listed = {(s.name, mapping.service) for s in configured.secrets for mapping in s.services}
     for service in sorted(labelled, key=lambda service: service.name):
-        for name in service.asks:
+        for name in service.secret_requests:
             # An entry in the configuration wins over the label.
             if (name, service.name) not in listed:
                 result = _resolve_label_that_requests_secret(
@@ -190,7 +193,7 @@ def _resolve_label_that_requests_secret(
         close = closest_name(name, secrets)
         hint = f"; did you mean {close}?" if close else ""
         return replace(hold, message=f"{label}: there is no secret {name}{hint}")
-    file = read_request_label(service.asks[name])
+    file = read_request_label(service.secret_requests[name])
     if isinstance(file, str):  # the label's value is invalid, and this is the error
         return replace(hold, message=f"{label}: {file}")
     return Mapping(service.name, (file,), AskedBy.LABEL)

@@ -197,7 +197,7 @@ _FORGET_FORMER_PATH = Step(
 def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
     """Return the first tree that turns the KV path ``source`` into the secret ``name``; or None."""
     for tree in trees:
-        path = tree.place.path_of(source)
+        path = tree.folder.path_of(source)
         if path is not None and tree.includes(path) and tree.name_of(path) == name:
             return tree
     return None
@@ -243,7 +243,7 @@ class _NameResolver:
             unlisted = self._folders_with_unknown_paths(tree)
             for version in self._versions_kept_without_service(tree, is_fully_listed=not unlisted):
                 name, source = version.secret, version.identity.source
-                path = tree.place.path_of(source)
+                path = tree.folder.path_of(source)
                 if path is None or self._is_secret_forgotten_or_path_gone(name):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
@@ -284,7 +284,7 @@ class _NameResolver:
 
         Either Vault could not list them, or the tree has more paths than ``max_secrets``.
         """
-        listing = self.vault.result_for(tree.place)
+        listing = self.vault.result_for(tree.folder)
         if isinstance(listing, PathList) and not _exceeds_max_secrets(tree, self.listed.counts):
             return listing.denied
         if isinstance(listing, Unreadable) and listing.reason == Reason.PATH_MISSING:
@@ -413,7 +413,7 @@ def _name_clash_hold(claims: Sequence[_PathWithSecretName], why: str) -> Hold | 
 
 
 def _listed_paths_of(tree: Tree, vault: VaultView) -> tuple[str, ...]:
-    listing = vault.result_for(tree.place)
+    listing = vault.result_for(tree.folder)
     return listing.paths if isinstance(listing, PathList) else ()
 
 
@@ -434,7 +434,7 @@ def _index_paths_by_secret_name(lists: tuple[tuple[Tree, tuple[str, ...]], ...])
         included = [path for path in paths if tree.includes(path)]
         counts[tree] = len(included)
         for path in included:
-            claim = _PathWithSecretName(tree, tree.name_of(path), tree.place.below(path))
+            claim = _PathWithSecretName(tree, tree.name_of(path), tree.folder.below(path))
             claims[claim.name.lower()].setdefault((claim.name, claim.source), claim)
     by_name = {lower: tuple(rivals.values()) for lower, rivals in claims.items()}
     within_limit = {
@@ -467,7 +467,7 @@ def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -
     """Return a hold for each tree that cannot be fully listed or is too large, by name pattern."""
     holds = (
         _hold_if_tree_is_unlistable_or_too_large(
-            tree, vault.result_for(tree.place), listed.counts[tree]
+            tree, vault.result_for(tree.folder), listed.counts[tree]
         )
         for tree in trees
     )
@@ -489,12 +489,12 @@ def _hold_if_tree_is_unlistable_or_too_large(
         return None
     if count > tree.max_secrets:
         message = (
-            f"{count} paths below {tree.place} are more than `max_secrets: {tree.max_secrets}`, so"
+            f"{count} paths below {tree.folder} are more than `max_secrets: {tree.max_secrets}`, so"
             " nothing new is mirrored: narrow `prefix`, `include` or `exclude`, or raise it"
         )
         return _hold_for_whole_tree(tree, Reason.TOO_MANY_SECRETS, message)
     if listing.denied:
-        folders = ", ".join(f"{tree.place}{folder}" for folder in listing.denied[:3])
+        folders = ", ".join(f"{tree.folder}{folder}" for folder in listing.denied[:3])
         message = f"the bridge's token may not list {folders}, so nothing in it is found"
         return _hold_for_whole_tree(tree, Reason.PERMISSION_DENIED, message)
     return None

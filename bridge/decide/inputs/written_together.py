@@ -69,7 +69,7 @@ def _current_kv_versions(update: RollService, context: Context) -> Iterator[Secr
     """
     for swap in update.swaps:
         version = context.swarm.version_by_id.get(swap.to_id)
-        first_seen = context.memory.seen.get(version.secret) if version else None
+        first_seen = context.memory.first_observed.get(version.secret) if version else None
         if (
             version
             and first_seen
@@ -84,7 +84,7 @@ def _deadline_for_related_writes(version: SecretVersion, context: Context) -> fl
 
     For example, a certificate's key may be written to another path a moment after the certificate.
     """
-    _, seen_at = context.memory.seen[version.secret]
+    _, seen_at = context.memory.first_observed[version.secret]
     written_at = min(parse_seconds(version.identity.created), seen_at)  # Vault's clock may be ahead
     return max(written_at + SAME_CHANGE_WINDOW, seen_at + context.rollout.settle)
 

@@ -23,7 +23,7 @@ def seconds_to_wait_for_unread_paths(desired: Desired, world: World, max_rps: fl
     """
     swarm, instance = world.swarm, desired.instance
     unread = sum(result == NOT_READ_YET for result in world.vault.paths.values())
-    if not unread or swarm.wishes or swarm.reads:
+    if not unread or swarm.operator_requests or swarm.reads:
         return 0.0  # there is nothing to wait for, or an operator waits
     if any(version.instance == instance and version.leased for version in swarm.versions):
         return 0.0  # a renewal may be due

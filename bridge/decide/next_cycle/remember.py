@@ -79,12 +79,12 @@ def next_memory(
         if outcome.verdict and isinstance(outcome.action, CreateSecret)
     }
     return Memory(
-        seen=_when_current_versions_were_first_seen(targets, memory, now),
+        first_observed=_when_current_versions_were_first_seen(targets, memory, now),
         watches=_task_observations(context),
         verdicts={**memory.verdicts, **refused},
         backoffs=_updated_backoffs(context, outcomes),
         rolls=_recent_service_update_times(memory, outcomes, now),
-        second_looks={
+        pending_confirmations={
             t.secret.name: confirmation
             for t in targets
             if (confirmation := first_read_of_missing_secret(t, memory, world.vault))
@@ -126,7 +126,7 @@ def _is_credential_revoked_or_expired(backoff: Backoff, context: Context) -> boo
     if not backoff.version_id:
         return False
     version = context.swarm.version_by_id.get(backoff.version_id)
-    return version is None or version.leased is None or bool(version.leased.ended)
+    return version is None or version.leased is None or bool(version.leased.gone_at)
 
 
 def _recent_service_update_times(
@@ -160,8 +160,8 @@ def _when_swarm_objects_were_first_seen(context: Context) -> Mapping[tuple[str, 
 def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     tries = before.tries + 1 if before else 1
     pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], LONGEST_BACKOFF)
-    if isinstance(outcome.action, TendGeneration) and outcome.action.patience:
-        pause = min(pause, outcome.action.patience)  # a lease does not wait
+    if isinstance(outcome.action, TendGeneration) and outcome.action.max_retry_delay:
+        pause = min(pause, outcome.action.max_retry_delay)  # a lease does not wait
     if isinstance(outcome.action, MintGeneration) and outcome.reason in OUTAGE_REASONS:
         pause = min(pause, MAX_ISSUE_BACKOFF_IN_OUTAGE)
     is_transient = outcome.result != Result.FAILED or outcome.reason in OUTAGE_REASONS
@@ -230,7 +230,7 @@ def _when_current_versions_were_first_seen(
     first_seen: dict[str, tuple[Identity, float]] = {}
     for target in targets:
         name, current = target.secret.name, target.current
-        earlier = memory.seen.get(name)
+        earlier = memory.first_observed.get(name)
         if current:
             first_seen[name] = earlier if earlier and earlier[0] == current else (current, now)
         elif earlier:

@@ -201,7 +201,7 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
     """
     swarm, vault = world.swarm, world.vault
     secrets = {secret.id: secret for secret in swarm.secrets}
-    requests, has_state = dict(swarm.wishes), swarm.has_state
+    requests, has_state = dict(swarm.operator_requests), swarm.has_state
     for action in (action for chain in plan.chains for action in chain):
         match action:
             case CreateSecret():
@@ -227,7 +227,7 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
             case _:
                 pass
     next_swarm = replace(
-        swarm, secrets=tuple(secrets.values()), has_state=has_state, wishes=requests
+        swarm, secrets=tuple(secrets.values()), has_state=has_state, operator_requests=requests
     )
     return World(vault, next_swarm)
 
@@ -277,7 +277,7 @@ def _simulated_generation_labels(
         credential_labels = lease_labels(
             f"{source.lease_prefix}planned", "planned", source.role_name
         )
-    elif source.ending == InvalidatedBy.EXPIRY:
+    elif source.invalidation == InvalidatedBy.EXPIRY:
         credential_labels = certificate_labels(
             source.role_name, "planned", parse_seconds(issued_at) + _FORECAST_TTL, ""
         )
@@ -289,8 +289,10 @@ def _vault_view_with_simulated_credential(
     vault: VaultView, action: MintGeneration, issued: DockerSecret, now: float
 ) -> VaultView:
     """Return the view of Vault as it would be if the simulated credential ``issued`` were valid."""
-    if action.source.ending != InvalidatedBy.ROTATION:
-        life = Life(started=now, ends=now + _FORECAST_TTL, granted=_FORECAST_TTL, renewed=False)
+    if action.source.invalidation != InvalidatedBy.ROTATION:
+        life = Life(
+            started=now, expires_at=now + _FORECAST_TTL, granted=_FORECAST_TTL, renewed=False
+        )
         custody = replace(life, renewed=True, period=_FORECAST_TTL)
         generations = {**vault.generations, issued.id: GenerationView(now, life, custody)}
         return replace(vault, generations=generations)
@@ -345,7 +347,7 @@ def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, .
     orders = {secret.name: waves_for(secret, desired) for secret in desired.secrets}
     wave_by_change: dict[str, int] = {}
     for change in changes:
-        moves = () if change.back else change.moves
+        moves = () if change.is_rollback else change.moves
         waves = [orders.get(move.secret, desired.rollout.waves) for move in moves]
         positions = [wave_index_of(change.service, order) for order in waves if order]
         if positions:
@@ -444,7 +446,7 @@ def _change_for_service_update(
             for s in swaps
         ),
         now=now,
-        back=action.reason == Reason.GOING_BACK,
+        is_rollback=action.reason == Reason.GOING_BACK,
     )
 
 

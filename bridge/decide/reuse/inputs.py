@@ -52,7 +52,7 @@ def _state_affecting_all_secrets(swarm: SwarmView) -> SwarmView:
         tasks=(),
         # ``_keys_changed_in_swarm`` compares these.
         verdicts={},
-        wishes={},
+        operator_requests={},
         pauses={},
         resumed={},
         approvals={},
@@ -81,7 +81,7 @@ def _inputs_that_can_hold_all_secrets(context: Context) -> tuple[object, ...]:
     audit = context.swarm.audit
     return (
         context.swarm.pauses.get(""),
-        audit.trouble if audit and audit.holds else None,
+        audit.error if audit and audit.holds else None,
         next_window_opening(context.rollout.windows, context.now),
     )
 
@@ -101,7 +101,7 @@ def keys_of_changed_inputs(before: Context, after: Context) -> Iterator[Key]:
 def _keys_changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
     # The entries of the state config, by secret name.
     yield from map(secret_key, changed_keys(before.verdicts, after.verdicts))
-    yield from map(secret_key, changed_keys(before.wishes, after.wishes))
+    yield from map(secret_key, changed_keys(before.operator_requests, after.operator_requests))
     yield from map(secret_key, changed_keys(before.pauses, after.pauses))
     yield from map(secret_key, changed_keys(before.resumed, after.resumed))
     yield from map(secret_key, changed_keys(before.approvals, after.approvals))
@@ -146,9 +146,11 @@ def _keys_changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
     nothing, since the previous decision used the current time in its place.
     """
     former, memory = before.memory, after.memory
-    yield from map(secret_key, changed_keys(former.seen, memory.seen))
+    yield from map(secret_key, changed_keys(former.first_observed, memory.first_observed))
     yield from map(secret_key, changed_keys(former.verdicts, memory.verdicts))
-    yield from map(secret_key, changed_keys(former.second_looks, memory.second_looks))
+    yield from map(
+        secret_key, changed_keys(former.pending_confirmations, memory.pending_confirmations)
+    )
     yield from changed_keys(former.vanished, memory.vanished)
     yield from changed_keys(former.lives, memory.lives)
     yield from map(docker_name_key, former.values ^ memory.values)

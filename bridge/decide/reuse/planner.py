@@ -169,7 +169,7 @@ class IncrementalPlanner:
         for name, times in self._service_deadlines.items():
             if times.valid_until <= now:
                 yield service_key(name)
-        yield from map(secret_key, (*swarm.wishes, *swarm.fields, *swarm.refusals))
+        yield from map(secret_key, (*swarm.operator_requests, *swarm.fields, *swarm.refusals))
         yield from (secret_key(hold.secret) for hold in inputs.unmet)
         for backoff in inputs.memory.backoffs.values():
             yield from map(secret_key, backoff.secrets)
@@ -428,7 +428,9 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
 
     return replace(
         part,
-        seen=_with_entries_replaced(before.seen, group.secrets, part.seen),
+        first_observed=_with_entries_replaced(
+            before.first_observed, group.secrets, part.first_observed
+        ),
         watches=_with_entries_replaced(before.watches, ids, part.watches),
         lives=_with_entries_replaced(before.lives, ids, part.lives),
         dates=_with_entries_replaced(before.dates, pairs_of_group(before.dates), part.dates),

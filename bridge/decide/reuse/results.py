@@ -101,7 +101,7 @@ def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
         return True
     if decided.credentials.frozen:
         return True  # what is missing is compared with the number of all secrets
-    if any(request.do == RequestCommand.ADOPT for request in swarm.wishes.values()):
+    if any(request.do == RequestCommand.ADOPT for request in swarm.operator_requests.values()):
         return True  # it searches all hand-made Docker secrets
     for rollout in _service_rollouts(decided):
         is_due = any(binding.swap for binding in rollout.bindings.values())
@@ -143,7 +143,7 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
             deadlines = list(rollout.wake)
             # The decision may change once a task no longer counts as recently started or failed.
             for task in rollout.observed.tasks:
-                for start in (task.created, task.seen):
+                for start in (task.created, task.state_at):
                     deadlines += (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
@@ -196,9 +196,9 @@ def _without_task_counts_and_phase(services: Iterable[ServiceCondition]) -> list
 
 
 def _is_secret_synced_and_idle(target: SecretTarget, result: SecretResult) -> bool:
-    if target.secret.leased or target.create or not target.mirrors:
+    if target.secret.leased or target.create or not target.versions:
         return False
-    newest = target.mirrors[0]
+    newest = target.versions[0]
     if not newest.is_rollout_complete or newest.unconfirmed or newest.quarantined:
         return False
     if result.holds or result.postponed or result.valid_until == NOT_REUSABLE:
@@ -270,14 +270,14 @@ def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
         # Vault's answer is unusable or needs a second read, or a credential is being replaced.
-        valid = [v for v in target.all_versions if v.leased and not v.leased.ended]
+        valid = [v for v in target.all_versions if v.leased and not v.leased.gone_at]
         if target.hold or target.unproven or target.urgent or len(valid) > 1:
             yield target.secret.name
     for name, versions in context.unconfigured_versions.items():
         if any(version.leased for version in versions):
             yield name
     yield from (hold.secret for hold in context.unmet)
-    yield from decided.plan.seen.keys() & context.unconfigured_versions.keys()
+    yield from decided.plan.vault_errors.keys() & context.unconfigured_versions.keys()
 
 
 def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:

@@ -105,7 +105,7 @@ def _has_version_with_no_change_pending(rollout: ServiceRollout, version: Secret
     `kind` and writes a corrected v3 at the same time. Knowing the kind must not confirm v2.
     """
     service, binding = rollout.service, rollout.bindings[version.secret]
-    if service.torn or binding.swap or binding.target.create:
+    if service.is_inconsistent or binding.swap or binding.target.create:
         return False
     return version.id in service.secret_ids and not version.is_rolling_to(service.id)
 
@@ -198,7 +198,7 @@ def _holds_for_removed_services(
     """
     swarm = context.swarm
     in_use = [version for version in target.all_versions if version.id in swarm.services_by_secret]
-    for version in (in_use or target.mirrors)[:1]:
+    for version in (in_use or target.versions)[:1]:
         if version.unconfirmed is None or version.is_proved:
             continue
         message = (

@@ -88,7 +88,7 @@ def _is_first_or_requested_credential(binding: Binding) -> bool:
     """
     wanted = binding.wanted
     is_retry = wanted and wanted.leased and wanted.leased.tries > 1
-    is_requested = wanted and wanted.asked
+    is_requested = wanted and wanted.operator_request
     return bool(is_requested or not is_retry)
 
 

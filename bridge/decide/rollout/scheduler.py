@@ -164,7 +164,7 @@ def _is_running_update_a_repair(rollout: ServiceRollout) -> bool:
     previous_ids = rollout.service.previous or ()
     for change in rollout.status.changes:
         target = rollout.bindings[change.secret].target
-        if change.is_repair or change.baseline_ids & target.ended:
+        if change.is_repair or change.baseline_ids & target.retired_ids:
             return True
         # The record of a service that had no file at first does not show a rollback.
         if any(
@@ -234,7 +234,10 @@ def _has_replaced_its_tasks(rollout: ServiceRollout) -> bool:
     more tasks in that time. If a task fails meanwhile, the service takes its place again.
     """
     service, progress, watch = rollout.service, rollout.observed.progress, rollout.observed.watch
-    if service.torn or service.update not in (UpdateState.UPDATING, UpdateState.COMPLETED):
+    if service.is_inconsistent or service.update not in (
+        UpdateState.UPDATING,
+        UpdateState.COMPLETED,
+    ):
         return False
     if progress.lacks_tasks or progress.stale or progress.failed or watch.vanished:
         return False

@@ -209,7 +209,7 @@ class ServiceRollout:
         No Swarm event announces that moment.
         """
         self.wake += [
-            task.seen + self.history.seconds_to_count_as_staying_up
+            task.state_at + self.history.seconds_to_count_as_staying_up
             for task in tasks
             if task.running
         ]

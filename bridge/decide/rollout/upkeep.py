@@ -197,7 +197,7 @@ def drop_labels_of_completed_requests(
 
     Until then the labels stay, so that the audit evidence can name the operator.
     """
-    commanded = [version for version in target.all_versions if version.asked]
+    commanded = [version for version in target.all_versions if version.operator_request]
     if not commanded or context.swarm.has_unparsed_objects:
         return
     if context.swarm.pending_request(RequestCommand.ROTATE, target.secret.name):
@@ -227,10 +227,10 @@ def _drop_approval_if_obsolete(target: SecretTarget, context: Context) -> Iterat
     approval = swarm.approvals.get(name)
     if approval is None:
         return
-    newest = version_to_approve(target.mirrors)
+    newest = version_to_approve(target.versions)
     awaits_restart = approval.restarts and bool(
         services_awaiting_restart(target.secret, newest, context.desired, swarm)
     )
-    if can_drop_approval(replace(approval, restarts=awaits_restart), target.mirrors, swarm):
+    if can_drop_approval(replace(approval, restarts=awaits_restart), target.versions, swarm):
         why = f"the approval of version {approval.version} of {name} no longer applies"
         yield (NoteState(name, {}, {APPROVED + name: approval.write()}, Reason.SUPERSEDED, why),)

@@ -91,7 +91,7 @@ def proof_deadline_of(
         proofs.append(_proof_deadline_for_uptime(min(up_since, watch.since) + shortest, cause))
 
     if run := run_seconds_needed_for_proof(service, unproven, runs, context):
-        starts = (task.seen for task in progress.starts.tasks if task.running)
+        starts = (task.state_at for task in progress.starts.tasks if task.running)
         until = max(up_since, min(starts, default=0.0)) + run
         note = "waiting for a run on this version to end"
         if run < inf:

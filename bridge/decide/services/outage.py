@@ -33,4 +33,4 @@ def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
     if tries is None or not version.will_be_retried_on(service.id):
         return False
     by_operator = service.update in ROLLED_BACK and service.previous is not None
-    return service.matches_template_hash(tries.frame) and not by_operator
+    return service.matches_template_hash(tries.template_hash) and not by_operator

@@ -61,9 +61,9 @@ class TaskStarts:
 
         Failures that are older than the newest running task are left out.
         """
-        latest = max((task.seen for task in self.tasks if task.running), default=float("-inf"))
+        latest = max((task.state_at for task in self.tasks if task.running), default=float("-inf"))
         unstarted = (task for task in self.tasks if outcome_of(task) == TaskOutcome.NOT_STARTED)
-        return [task for task in unstarted if task.seen > latest]
+        return [task for task in unstarted if task.state_at > latest]
 
     @property
     def tasks_with_start_error(self) -> list[Task]:
@@ -226,7 +226,11 @@ def _has_converged(service: Service, wanted: frozenset[str], missing: int, other
     tasks that have yet to stop. Swarm's update state need not be ``completed``: an update that
     restarts no task leaves no state at all.
     """
-    steady = not service.torn and wanted <= service.secret_ids and service.update not in UNFINISHED
+    steady = (
+        not service.is_inconsistent
+        and wanted <= service.secret_ids
+        and service.update not in UNFINISHED
+    )
     return steady and not others and missing <= 0
 
 
@@ -239,7 +243,7 @@ def latest_task_error(
     exit.
     """
     finished = (t for t in tasks if (t.error or t.exited_with_0) and wanted <= t.secret_ids)
-    latest = max(finished, key=lambda task: (bool(task.error), task.seen), default=None)
+    latest = max(finished, key=lambda task: (bool(task.error), task.state_at), default=None)
     if latest is None:
         return ""
     return describe_task_error(latest.error) if latest.error else clean_exit_message(service)
@@ -286,25 +290,28 @@ def advance_task_observations(
     lost = progress.lost | (before.lost if before else frozenset())
     fresh = TaskWatch(
         wanted=progress.wanted,
-        frame=service.frame,
+        template_hash=service.template_hash,
         good=progress.good,
         since=now,
         best=len(progress.good),
         idle=0.0,
-        looked=now,
+        read_at=now,
         lost=lost,
         started={task.slot_key: task.id for task in progress.starts.tasks if task.prepared},
         failed=progress.failed,
         up_since=_up_since_by_task(progress, None, now),
     )
-    if before is None or (before.wanted, before.frame) != (progress.wanted, service.frame):
+    if before is None or (before.wanted, before.template_hash) != (
+        progress.wanted,
+        service.template_hash,
+    ):
         return fresh
-    if service.torn:
+    if service.is_inconsistent:
         return before  # an inconsistent read proves nothing
     if not progress.desired:  # scaled to 0, so its next tasks count as its first
-        before = replace(before, best=0, idle=0.0, died=False, stuck=0.0, looked=now, vanished={})
+        before = replace(before, best=0, idle=0.0, died=False, stuck=0.0, read_at=now, vanished={})
 
-    gap = min(max(0.0, now - before.looked), MAX_OBSERVATION_GAP)
+    gap = min(max(0.0, now - before.read_at), MAX_OBSERVATION_GAP)
     stuck, idle = _stuck_and_idle_seconds(progress, before, gap)
     if fresh.best > before.best:
         idle = 0.0  # one more task has become good
@@ -348,17 +355,17 @@ def _up_since_by_task(
     tasks = progress.starts.tasks
     if before is None:
         earlier_starts: Mapping[str, float] = {}
-        earliest = max((task.seen for task in tasks if task.id in progress.failed), default=0.0)
+        earliest = max((task.state_at for task in tasks if task.id in progress.failed), default=0.0)
     elif progress.failed - before.failed:
         earlier_starts = {}
         earliest = now
     else:
         earlier_starts = before.up_since
-        earliest = before.looked
+        earliest = before.read_at
     start_times = {}
     for task in tasks:
         if task.running:
-            began = max(task.seen, task.created or now, earliest)
+            began = max(task.state_at, task.created or now, earliest)
             start_times[task.id] = earlier_starts.get(task.id, min(now, began))
     return start_times
 
@@ -382,7 +389,7 @@ def _with_new_task_failures(
     ``RECOVERY_PERIOD`` are excused too. That does not cover a task that was unhealthy or exited
     with 0.
     """
-    now = watch.looked
+    now = watch.read_at
     has_proof = settings.health_proof_outlasts_bake(service.may_be_unhealthy_after)
     # A machine that dies takes its tasks with it, which is no evidence against the version.
     new_failures = progress.failed - before.failed - watch.lost

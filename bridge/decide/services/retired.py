@@ -120,13 +120,15 @@ def _retired_since(version: SecretVersion, target: SecretTarget) -> float | None
     # Until a newer version is good, services may just not have left this one yet (I9).
     good_times = [
         parse_seconds(v.good)
-        for v in target.mirrors
+        for v in target.versions
         if v.is_rollout_complete and version.order < v.order
     ]
     if not good_times:
         return None
     if version.leased:
-        return max(min(good_times), parse_seconds(version.leased.retiring or version.leased.ended))
+        return max(
+            min(good_times), parse_seconds(version.leased.retiring or version.leased.gone_at)
+        )
     return min(good_times)
 
 

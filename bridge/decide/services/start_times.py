@@ -27,8 +27,8 @@ def task_start_delays(context: Context) -> dict[tuple[str, str], float]:
         key = (task.service_id, task.id)
         if task.state == "running" and key in known:
             delays[key] = known[key]
-        elif task.state == "starting" and 0 < task.created < task.seen - _MIN_DELAY_TO_REMEMBER:
-            delays[key] = task.seen - task.created
+        elif task.state == "starting" and 0 < task.created < task.state_at - _MIN_DELAY_TO_REMEMBER:
+            delays[key] = task.state_at - task.created
     return delays
 
 
@@ -44,5 +44,5 @@ def measured_start_seconds(service: Service, context: Context) -> float | None:
             if sum(crashed.created < task.created for crashed in crashes) > 1:
                 continue  # it has ended a crash loop, and so may have waited for its database
             delay = context.memory.start_delays.get((service.id, task.id), 0.0)
-            starts.append(max(0.0, task.seen - task.created - delay))
+            starts.append(max(0.0, task.state_at - task.created - delay))
     return max(starts, default=None)

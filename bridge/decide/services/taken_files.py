@@ -59,7 +59,7 @@ def seems_redeployed_with_same_files(service: Service) -> bool:
     bridge's own updates are never taken for such a deploy. Each of them changes a secret reference,
     or the label that restarts a hung update (I3).
     """
-    if service.torn or service.update in ROLLED_BACK:
+    if service.is_inconsistent or service.update in ROLLED_BACK:
         return False
     if service.woken or service.last_write_scaled or service.last_write_forced:
         return False

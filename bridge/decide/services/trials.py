@@ -45,7 +45,7 @@ def times_on_aliased_versions(context: Context) -> dict[tuple[str, str], TimeOnA
     for service_id, version_id in keys:
         service, version = swarm.service_by_id.get(service_id), swarm.version_by_id.get(version_id)
         if service and version and _is_version_still_being_tried(version, service):
-            trial = before.get((service_id, version_id), TimeOnAliasedVersion(looked=context.now))
+            trial = before.get((service_id, version_id), TimeOnAliasedVersion(read_at=context.now))
             trials[service_id, version_id] = _with_time_since_last_read_added(
                 trial, service, version, context
             )
@@ -62,15 +62,15 @@ def _with_time_since_last_read_added(
     trial: TimeOnAliasedVersion, service: Service, version: SecretVersion, context: Context
 ) -> TimeOnAliasedVersion:
     now = context.now
-    if service.torn:
+    if service.is_inconsistent:
         return trial
     has_verdict = version.has_untried_quarantine_for(service.id)
     if has_verdict or tasks_with_unexpected_exits(service, version, context):
-        return TimeOnAliasedVersion(looked=now)  # a failure erases the time
+        return TimeOnAliasedVersion(read_at=now)  # a failure erases the time
     if version.id not in service.secret_ids:
         return TimeOnAliasedVersion(
             earlier=trial.earlier + trial.current,
-            looked=now,
+            read_at=now,
             starting=trial.starting,
             interruptions=trial.interruptions + trial.is_in_spec,
         )
@@ -79,12 +79,12 @@ def _with_time_since_last_read_added(
     # A timer is healthy during the delay after a run, but has shown nothing before its first.
     healthy = (task for task in tasks if task.running or (task.id in resting and not task.live))
     is_running = any(version.id in task.secret_ids for task in healthy)
-    gap = min(max(0.0, now - trial.looked), MAX_OBSERVATION_GAP)
+    gap = min(max(0.0, now - trial.read_at), MAX_OBSERVATION_GAP)
     if is_running:
         trial = replace(trial, current=trial.current + gap)
     elif any(task.state == "starting" and version.id in task.secret_ids for task in tasks):
         trial = replace(trial, starting=trial.starting + gap)
-    return replace(trial, looked=now, is_in_spec=True)
+    return replace(trial, read_at=now, is_in_spec=True)
 
 
 def time_on_aliased_version(
@@ -98,7 +98,7 @@ def time_on_aliased_version(
     """
     trial = context.memory.trials.get((service.id, version.id))
     if trial is None or tasks_with_unexpected_exits(service, version, context):
-        return TimeOnAliasedVersion(looked=context.now)
+        return TimeOnAliasedVersion(read_at=context.now)
     return trial
 
 

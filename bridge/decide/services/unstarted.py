@@ -131,7 +131,7 @@ def start_obstacle_of(
 
     if not starts.tasks_with_start_error:
         return StartObstacle(Reason.CANNOT_START, f"no task was started ({failure})", up)
-    error = max(starts.tasks_with_start_error, key=lambda task: task.seen).error
+    error = max(starts.tasks_with_start_error, key=lambda task: task.state_at).error
     tasks_run = "task runs" if up == 1 else "tasks run"
     return StartObstacle(
         reason_for_task_start_error(error),
@@ -151,8 +151,8 @@ def _may_tasks_still_start(
         return bool(starts.starting) or not timed_out
     if failure:
         # A task that stays ``starting`` for long, by the engine's own clock, has a running process.
-        newest = max(task.seen for task in starts.tasks)
-        return any(newest - task.seen >= MAX_FAILED_START_SECONDS for task in starts.starting)
+        newest = max(task.state_at for task in starts.tasks)
+        return any(newest - task.state_at >= MAX_FAILED_START_SECONDS for task in starts.starting)
     waited = blocked or observed.watch.stuck >= service.monitor + service.delay + STALL_TOLERANCE
     return bool(starts.starting) or not waited
 
@@ -216,7 +216,7 @@ def start_error_behind_rollback(tasks: Iterable[Task], wanted: frozenset[str]) -
         relevant = [task for task in stopped if task.failed_to_start]
     if not relevant:
         return ""
-    latest = max(relevant, key=lambda task: task.seen)
+    latest = max(relevant, key=lambda task: task.state_at)
     # Only tasks with the same secrets as the latest count. The engine also lists those of earlier
     # updates, which may have had one of the versions, and have crashed on another.
     if any(task.exited_by_itself for task in relevant if task.secret_ids == latest.secret_ids):

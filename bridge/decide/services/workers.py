@@ -391,4 +391,4 @@ def _uptime_of_oldest_running_task(history: TaskHistory, now: float) -> float:
     """Return for how many seconds the oldest running task of the present spec has been up."""
     secret_ids = history.service.secret_ids
     running = (task for task in history.tasks if task.running and secret_ids <= task.secret_ids)
-    return max((0.0, *(now - task.seen for task in running)))
+    return max((0.0, *(now - task.state_at for task in running)))

@@ -81,7 +81,7 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
         approvals.discard("approve")
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
         approvals.discard("approve")
-        if target.current and rollback_requested_after_write(target.current, target.mirrors):
+        if target.current and rollback_requested_after_write(target.current, target.versions):
             approvals.add("approve")
     return AdviceFacts(
         pause=next((name for name in ("", row.name) if name in swarm.pauses), None),
@@ -181,8 +181,8 @@ def _cached_frozenset(*members: _Member) -> frozenset[_Member]:
 
 def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[RequestCommand]:
     """Yield the commands that would be refused for a secret, or would change nothing."""
-    name, versions = target.secret.name, target.mirrors
-    pending = swarm.wishes.get(name)
+    name, versions = target.secret.name, target.versions
+    pending = swarm.operator_requests.get(name)
     is_withdrawn = bool(versions and target.deletion_of(versions[0]))
     if is_withdrawn or not retry_moves_a_service(versions, swarm):
         yield RequestCommand.RETRY
@@ -220,7 +220,7 @@ def _futile_approve_commands(target: SecretTarget, swarm: SwarmView) -> Iterator
         Command("approve", flag="outside-windows"): replace(plain, outside_windows=True),
     }
     for command, terms in forms.items():
-        if approval_of_waiting_version(terms, target.mirrors, swarm) is None:
+        if approval_of_waiting_version(terms, target.versions, swarm) is None:
             yield command.name_with_flag
 
 

@@ -116,7 +116,7 @@ def _source_of(
         return row.target.secret.source
     if versions:
         return versions[0].identity.source
-    folders = [tree.place for tree in context.desired.trees if tree.name == row.name]
+    folders = [tree.folder for tree in context.desired.trees if tree.name == row.name]
     return folders[0] if len(folders) == 1 else None  # trees may share a pattern
 
 
@@ -242,7 +242,7 @@ def _name_of_latest_rotation(target: SecretTarget | None, instance: str) -> str:
     if isinstance(mint := target.create, MintGeneration):
         identity = Identity(mint.source, ROLE_PATH_CREATED, mint.version, ROLE_PATH_CREATED)
         return rotation_name(instance, name, identity)
-    newest = target.mirrors[0] if target.mirrors else None
+    newest = target.versions[0] if target.versions else None
     if target.current and (newest is None or target.current > newest.identity):
         return rotation_name(instance, name, target.current)  # it is not mirrored yet
     return newest.rotation if newest else ""

@@ -213,14 +213,14 @@ def holds_on_all_secrets(context: Context) -> dict[Rank, Hold]:
         )
     if (audit := context.swarm.audit) and audit.holds:
         holds[Rank.AUDIT_UNWRITABLE] = Hold(
-            secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.trouble
+            secret="", reason=Reason.AUDIT_UNWRITABLE, message=audit.error
         )
     return holds
 
 
 def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> StatusFinding | None:
     """Return a finding if the newest version failed on a service that has since been removed."""
-    newest = target.mirrors[0] if target.mirrors else None
+    newest = target.versions[0] if target.versions else None
     if newest is None or newest.rolled_back:
         return None
     for service_id in newest.failed_service_ids:

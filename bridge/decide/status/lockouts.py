@@ -57,12 +57,12 @@ def invalid_credential_of_service(rollout: ServiceRollout, secret: str) -> Secre
 
 def _invalid_credential_ids(binding: Binding, rollout: ServiceRollout) -> set[str]:
     """Return the ids of a secret's credentials that no longer work."""
-    dead_ids = set(binding.target.ended)
+    dead_ids = set(binding.target.retired_ids)
     if not rollout.context.vault.inferred:
         return dead_ids
     # A command cannot ask Vault. It infers a lost lease from the next generation, whose label then
     # has a new entry in ``vanished``.
-    for newer, older in pairwise(binding.target.mirrors):
+    for newer, older in pairwise(binding.target.versions):
         if newer.leased and older.leased and newer.identity.version == older.identity.version + 1:
             is_replacement = not set(newer.leased.vanished) <= set(older.leased.vanished)
             if is_replacement:

@@ -106,12 +106,12 @@ def assemble_plan(
         conditions=tuple(conditions),
         notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
         wake_at=_next_wakeup(decision, ages.values(), context),
-        rolling=moving or decision.ending,
+        rolling=moving or decision.is_credential_retiring,
         moving=moving,
         doubtful=_secrets_to_read_again(versions.targets, deadlines),
         refusals=refused_writes_to_store(names, wanted, context, decision.holds),
         verifications=services.verifications,
-        seen=with_expiry_added_to_outage_message(
+        vault_errors=with_expiry_added_to_outage_message(
             vault_errors_to_publish(versions.unlimited, context), deadlines, context
         ),
         rollouts=services.rollouts,
@@ -225,7 +225,7 @@ def _generation_ids_not_known_to_work(generations: Generations) -> frozenset[str
     """Return the ids of the credentials and certificates that are not known to work at present."""
     unconfirmed = set()
     for generation in (g for of_secret in generations.values() for g in of_secret):
-        version = generation.mirror
+        version = generation.stored
         if not (version.leased or version.identity.source.leased):
             continue  # a plain value, from before the secret was leased
         if generation.stage != GenerationStage.ALIVE or generation.rejected or generation.ready_at:

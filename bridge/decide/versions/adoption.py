@@ -191,7 +191,7 @@ def _adoption_label_writes(
             id.
     """
     secret, swarm = target.secret, context.swarm
-    order = {version.id: version.order for version in target.mirrors}
+    order = {version.id: version.order for version in target.versions}
     order |= {secret_id: (*identity.order, 0) for secret_id, identity in identities.items()}
     marks = _quarantine_labels_by_version(request, order, swarm)
     if kept := _older_adopted_versions_in_use(request, order, swarm):
@@ -306,8 +306,8 @@ def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> St
     An adoption restarts no service, so it quarantines the newer versions for such a service. The
     result is empty if the given quarantine does not come from an adoption.
     """
-    newest = target.mirrors[0]
-    if newest.is_quarantined_for_all or not is_quarantine_from_adoption(mark, target.mirrors):
+    newest = target.versions[0]
+    if newest.is_quarantined_for_all or not is_quarantine_from_adoption(mark, target.versions):
         return ()
     return (
         Step(

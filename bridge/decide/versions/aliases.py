@@ -134,7 +134,9 @@ def _version_to_restore_after_failed_rollback(
     if chosen is None:
         return None
     versions = []
-    for service_id in chosen.quarantines(*FAILURE_CAUSES).keys() & swarm.service_by_id.keys():
+    for service_id in (
+        chosen.quarantine_messages(*FAILURE_CAUSES).keys() & swarm.service_by_id.keys()
+    ):
         # Swarm's own rollback also returns to a version that came with a deploy.
         in_spec = swarm.service_by_id[service_id].secret_ids
         present = next(
@@ -168,9 +170,11 @@ def _versions_held_by(aliases: Sequence[Alias], swarm: SwarmView) -> list[Secret
 
 
 def _is_unsafe_to_deploy(version: SecretVersion, target: SecretTarget) -> bool:
-    if version.id in target.ended or (version.leased and version.leased.is_retiring_or_invalid):
+    if version.id in target.retired_ids or (
+        version.leased and version.leased.is_retiring_or_invalid
+    ):
         return True
-    if version.outlived:
+    if version.is_lost_in_restore:
         return False  # a restore of Vault lost it, but services keep it until the next is good
     # The first version fills an alias before any service has tried it.
     return version.is_quarantined_for_all or (
@@ -209,7 +213,7 @@ def _version_aliases_should_hold(
         return _version_for_urgent_switch(proven, usable, target, context) or held
     if proven is None:
         return held
-    if held and held in target.mirrors and proven.order < held.order:
+    if held and held in target.versions and proven.order < held.order:
         return held
     return proven
 
@@ -250,7 +254,7 @@ def _removed_version_ids_still_in_vault(target: SecretTarget, context: Context) 
     An alias can still get their values. Vault's current version is included only if it is
     quarantined. Otherwise the bridge is about to mirror it again anyway.
     """
-    gone = (v for v in target.mirrors if v.is_gone and not v.leased)
+    gone = (v for v in target.versions if v.is_gone and not v.leased)
     former = (v for v in gone if v.identity != target.current or v.quarantined)
     return {version.id for version in former if not why_value_unavailable(version, target, context)}
 
@@ -260,7 +264,7 @@ def _versions_usable_for_aliases(
 ) -> list[SecretVersion]:
     """Return the versions that an alias may be switched to, newest first."""
     usable = []
-    for version in target.mirrors:
+    for version in target.versions:
         facts = replace(target.facts_of(version), is_read_from_vault=version.id in readable)
         if not is_usable(version, HandoutPurpose.ROLLOUT, facts):
             continue
@@ -401,7 +405,7 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
     """
     if aliases.due is None or aliases.lacking is None:
         return False
-    newest = target.mirrors[0] if target.mirrors else aliases.due
+    newest = target.versions[0] if target.versions else aliases.due
     has_failed = newest != aliases.due and newest.quarantined and not newest.rolled_back
     if aliases.urgent:
         # The aliases may hold the newest generation only because no other value was available.

@@ -117,13 +117,13 @@ def _with_config_applied_to_create_action(target: SecretTarget, context: Context
       rollout.
     """
     secret, create, swarm = target.secret, target.create, context.swarm
-    if secret.mistake:
-        hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.mistake)
+    if secret.config_error:
+        hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.config_error)
         return replace(target, create=None, hold=hold)
     if secret.aliases and isinstance(create, MintGeneration):
         return replace(target, create=replace(create, aliased=True))
     if context.rollout.skips_unchanged and isinstance(create, CreateSecret):
-        needed = (v for v in target.mirrors if v.id in swarm.needed_secret_ids and not v.leased)
+        needed = (v for v in target.versions if v.id in swarm.needed_secret_ids and not v.leased)
         keepable = [v for v in needed if v.shape == secret.content.for_files(v.files).shape]
         ids = tuple(version.id for version in keepable)
         return replace(
@@ -194,10 +194,10 @@ def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTa
 
 def _version_ids_used_and_not_yet_retired(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that are not yet unused or retired."""
-    last_good = next((version for version in target.mirrors if version.counts_as_working), None)
+    last_good = next((version for version in target.versions if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
     left_ids = set()
-    for version in target.mirrors:
+    for version in target.versions:
         is_retired = version.leased.is_retiring_or_invalid if version.leased else version.unused
         if (version.id in had_ids or version is last_good) and not is_retired:
             left_ids.add(version.id)
@@ -217,7 +217,7 @@ def _replaced_adopted_version_ids(last_good: SecretVersion, target: SecretTarget
     """
     if last_good.since and last_good.since.rotated:
         return set()  # that rotation has named them
-    adopted_ids = {version.id for version in target.mirrors if version.adopted}
+    adopted_ids = {version.id for version in target.versions if version.adopted}
     return adopted_ids.intersection(entry.id for entry in last_good.replaces)
 
 
@@ -278,7 +278,7 @@ def hold_if_many_secrets_missing(targets: Iterable[SecretTarget]) -> Hold | None
 
     The likely cause is a restore of Vault, or a changed policy.
     """
-    mirrored = [target for target in targets if target.mirrors]
+    mirrored = [target for target in targets if target.versions]
     gone = [target for target in mirrored if target.hold and target.hold.reason in GONE_FROM_VAULT]
     if len(gone) < MANY_MISSING_THRESHOLD or len(gone) * 2 < len(mirrored):
         return None
@@ -297,13 +297,13 @@ def first_read_of_missing_secret(
     A second read has to confirm this first one. While Vault is down, the result is whatever the
     bridge remembers from before the outage.
     """
-    earlier = memory.second_looks.get(target.secret.name)
+    earlier = memory.pending_confirmations.get(target.secret.name)
     if target.hold and target.hold.reason in VAULT_UNAVAILABLE:
         return earlier  # an outage does not bring the path back
     if (
         target.hold is None
         or target.hold.reason.family != ReasonFamily.MISSING
-        or not target.mirrors
+        or not target.versions
     ):
         return None
     if earlier and earlier.reason == target.hold.reason:

@@ -41,7 +41,7 @@ def command_warnings(
         versions: Its mirrored versions, newest first.
         swarm: The swarm before the request was written.
     """
-    pending = swarm.wishes.get(name)
+    pending = swarm.operator_requests.get(name)
     for command in cancelled_commands(request, pending):
         yield f"This cancels `{command}` of {name}, which no bridge had carried out yet."
     pause = pause_of(swarm.pauses, name)
@@ -201,12 +201,12 @@ def describe_remaining_quarantine(
     The version may be deleted in Vault, or have a quarantine that only the other command lifts. The
     message then names that command.
     """
-    newest = next((version for version in versions if not version.outlived), None)
+    newest = next((version for version in versions if not version.is_lost_in_restore), None)
     if newest is None:
         return
     if newest.deletion:
         yield f"{newest.docker_name} is {newest.deletion} in Vault: no further service gets it."
-    request = merge_with_pending(request, swarm.wishes.get(newest.secret))
+    request = merge_with_pending(request, swarm.operator_requests.get(newest.secret))
     released = frozenset[str]().union(
         *(quarantines_lifted_by(newest, queued.do) for queued in (request, *request.then))
     )
@@ -268,7 +268,9 @@ def resume_effect(
         swarm: The swarm before the request was written.
     """
     rolled_back = tuple(
-        n for n, versions in by_secret.items() if is_rolled_back(versions, swarm.wishes.get(n))
+        n
+        for n, versions in by_secret.items()
+        if is_rolled_back(versions, swarm.operator_requests.get(n))
     )
     quarantined = _describe_versions_unquarantined_by_resume(
         chain.from_iterable(by_secret[n] for n in rolled_back)

@@ -27,7 +27,7 @@ _QUARANTINES_LIFTED_BY = {
 
 def service_ids_with_operator_quarantine(version: SecretVersion) -> frozenset[str]:
     """Return the ids of the services for which an operator has quarantined a version."""
-    return frozenset(version.quarantines(QuarantineCause.OPERATOR))
+    return frozenset(version.quarantine_messages(QuarantineCause.OPERATOR))
 
 
 def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> frozenset[str]:
@@ -42,7 +42,7 @@ def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> fr
         # it would take both commands to try it again.
         return version.quarantined_for
     # ``retry`` drops the marks of failures, ``resume`` those of operators.
-    return frozenset(version.quarantines(*_QUARANTINES_LIFTED_BY[command]))
+    return frozenset(version.quarantine_messages(*_QUARANTINES_LIFTED_BY[command]))
 
 
 _LIFTING_COMMANDS = frozenset({RequestCommand.RETRY, RequestCommand.RESUME})

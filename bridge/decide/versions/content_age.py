@@ -258,7 +258,7 @@ def with_earlier_content(target: SecretTarget, context: Context) -> SecretTarget
         return target
     ageless = target.secret.never_rotated_files
     dates = content_dates_by_version(target.all_versions, context.world, ageless)
-    copies = [version for version in target.mirrors if version.identity == create.identity]
+    copies = [version for version in target.versions if version.identity == create.identity]
     earlier = EarlierContent(
         dates=dates,
         in_vault=_earlier_versions_to_read_from_vault(target, create.identity, context),
@@ -284,7 +284,7 @@ def _earlier_versions_to_read_from_vault(
     document = context.vault.result_for(secret.source)
     if isinstance(document, Unreadable):
         return ()
-    comparable = {v.identity for v in target.mirrors if v.shape == secret.content.shape}
+    comparable = {v.identity for v in target.versions if v.shape == secret.content.shape}
     readable = secret.source.versions(document, context.now)
     earlier = [
         identity for identity in readable if identity < current and identity not in comparable

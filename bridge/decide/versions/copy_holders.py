@@ -109,7 +109,7 @@ class CopyHolders:
         if version.removed:
             return True  # it stays until it is pruned
         leased, source = version.leased, version.identity.source
-        if leased and not leased.ended and (source.revokes or not leased.retiring):
+        if leased and not leased.gone_at and (source.revokes or not leased.retiring):
             return True  # it has yet to be renewed or revoked
         # The newest number must not be used again, nor a failed value be tried again.
         return version == self.versions[0] and bool(leased or version.quarantined)

@@ -74,7 +74,7 @@ def unmirrored_vault_versions(
     """
     if not (isinstance(document, KvDocument) and versions):
         return []
-    newest = next((v for v in versions if not v.outlived), versions[0]).identity
+    newest = next((v for v in versions if not v.is_lost_in_restore), versions[0]).identity
     writes = []
     for number, metadata in sorted(document.versions.items(), reverse=True):
         write = Identity(newest.source, document.path_created, number, metadata.created)

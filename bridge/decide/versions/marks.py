@@ -48,14 +48,14 @@ def plan_unused_labels(
     """
     if target.secret.leased or target.secret.content.lease is not None:
         return []  # the bridge itself reports the end of a leased credential
-    if len(target.mirrors) <= 1:
+    if len(target.versions) <= 1:
         return []  # there is no older version
     if swarm.may_miss_references:
         return []  # an object could not be parsed, or a service changed during the read
     if swarm.pending_request(RequestCommand.ROLLBACK, target.secret.name):
         return []  # an operator's rollback rewrites these marks in this cycle
 
-    newest, *older = target.mirrors
+    newest, *older = target.versions
     freed = freed_fields(newest, older, swarm, now, has_hand_made=has_hand_made)
     withdrawals = [_drop_unused_label_action(v) for v in older if v.unused and v.id not in freed]
 
@@ -76,7 +76,7 @@ def _replaced_versions_without_unused_label(
 
     The caller puts that label on them, unless their value is still needed elsewhere.
     """
-    newest, *older = target.mirrors
+    newest, *older = target.versions
     if newest.quarantined:
         return []  # services return to an older version
     if any(
@@ -146,7 +146,7 @@ def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotat
     Suppose that the swarm has v7, Vault is restored to v5, and somebody writes a new v6. Services
     must get v6, although v7 has the higher number. So v7 is quarantined once v6 is mirrored.
     """
-    lost_in_restore = target.outlived
+    lost_in_restore = target.lost_in_restore
     if not lost_in_restore:
         return []
     why = f"Vault was restored to before it, and {target.secret.source} was written to since"

@@ -77,7 +77,7 @@ def plan_operator_requests(targets: Iterable[SecretTarget], context: Context) ->
     holds: list[Hold] = []
     for target in targets:
         name = target.secret.name
-        request = context.swarm.wishes.get(name)
+        request = context.swarm.operator_requests.get(name)
         if request is None:
             continue
         if request.refused:
@@ -102,17 +102,17 @@ def _plan_request(target: SecretTarget, request: OperatorRequest, context: Conte
             return ()  # the listing has deleted paths too, so only a read shows that it is back
         # `forget` lapses if the tree still provides the secret in a listing after the request.
         # The path may have been deleted just before the request, whose time has only whole seconds.
-        if context.vault.queried_at(tree.place) <= parse_seconds(request.at) + 1:
+        if context.vault.queried_at(tree.folder) <= parse_seconds(request.at) + 1:
             return ()
-        why = f"forget has lapsed: {name} is mirrored from {tree.place}"
+        why = f"forget has lapsed: {name} is mirrored from {tree.folder}"
         return (
             replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),
         )
     document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.
     is_unusable = target.hold is not None and not target.hold.waits
-    missed = [] if is_unusable else unmirrored_vault_versions(document, target.mirrors)
-    if corrected := rollback_with_corrected_target(request, target.mirrors, missed):
+    missed = [] if is_unusable else unmirrored_vault_versions(document, target.versions)
+    if corrected := rollback_with_corrected_target(request, target.versions, missed):
         why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
         label = f"{REQUEST_PREFIX}{name}"
         put, drop = {label: corrected.write()}, {label: request.stored_text}
@@ -180,7 +180,7 @@ def plan_requests_for_unconfigured_secrets(context: Context) -> list[Chain]:
     for name in sorted(unmapped):
         actions += _plan_forget(name, unmapped[name], context)
     configured = {secret.name for secret in context.desired.secrets}
-    for name, request in sorted(context.swarm.wishes.items()):
+    for name, request in sorted(context.swarm.operator_requests.items()):
         if name in configured or name in unmapped:
             continue
         if request.do == RequestCommand.ADOPT:
@@ -237,8 +237,8 @@ def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) 
     match request.do:
         case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
-            version = requested_rollback_target(target.mirrors, request)
-            if version and version.id not in target.ended:
+            version = requested_rollback_target(target.versions, request)
+            if version and version.id not in target.retired_ids:
                 steps += (rollback_to_withheld_step(version.docker_name),)
             return steps
         case RequestCommand.RESYNC:
@@ -257,10 +257,10 @@ def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) 
 def _plan_rollback(
     target: SecretTarget, request: OperatorRequest, context: Context
 ) -> tuple[Annotate, ...] | str:
-    rollback_target = requested_rollback_target(target.mirrors, request)
+    rollback_target = requested_rollback_target(target.versions, request)
     if rollback_target is None:
         return f"version {request.to} is not mirrored (any more)"
-    if rollback_target.id in target.ended:
+    if rollback_target.id in target.retired_ids:
         return f"{Reason.CREDENTIAL_ENDED}: the credential of v{request.to} is retired or invalid"
     # The command goes by the labels, so the operator may not have known of a recent deletion.
     deletion = target.deletion_of(rollback_target)
@@ -273,14 +273,17 @@ def _plan_rollback(
     notes += _store_rollback_request_on_version(rollback_target, request, target)
     notes += [
         _quarantine_action(version, why, request, context.now)
-        for version in target.mirrors
+        for version in target.versions
         if rollback_target.order < version.order
         and not _is_already_quarantined_by_operator(version, why, request)
     ]
-    if rollback_target.asides:
+    if rollback_target.quarantines:
         notes.append(
             _lift_quarantine_action(
-                rollback_target, frozenset(rollback_target.asides), "an operator chose it", request
+                rollback_target,
+                frozenset(rollback_target.quarantines),
+                "an operator chose it",
+                request,
             )
         )
     return tuple(notes)
@@ -295,7 +298,7 @@ def _store_rollback_request_on_version(
     label makes the bridge quarantine them when it mirrors them.
     """
     # A second rollback takes over from the first, whose target may now be pruned.
-    earlier = (newer.rollback for newer in target.mirrors if newer.order > version.order)
+    earlier = (newer.rollback for newer in target.versions if newer.order > version.order)
     rollback = request if request.written_until else next(filter(None, earlier), None)
     if rollback and version.rollback != rollback:
         why = f"what was written to Vault by {rollback.written_until} stays out"
@@ -307,7 +310,7 @@ def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annota
     why = "an operator has undone the rollback to it"
     undone = tuple(
         Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
-        for version in target.mirrors
+        for version in target.versions
         if version.rollback
     )
     return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
@@ -355,7 +358,7 @@ def _check_resync_request(
         return None if is_transient else target.hold.message
     if target.not_remade:
         return target.not_remade.message
-    if target.create or target.outlived:
+    if target.create or target.lost_in_restore:
         return None
     return _resync_result(target, shape)
 
@@ -370,13 +373,13 @@ def _resync_result(target: SecretTarget, shape: str) -> tuple[Annotate, ...] | s
         shape: The format and other content settings that the Docker secret must have been made
             with.
     """
-    copies = [v for v in target.mirrors if v.identity == target.current and v.shape == shape]
-    if any(version == target.newest_usable and not version.asides for version in copies):
+    copies = [v for v in target.versions if v.identity == target.current and v.shape == shape]
+    if any(version == target.newest_usable and not version.quarantines for version in copies):
         return ()
-    failed = next((version for version in copies if version.asides), None)
+    failed = next((version for version in copies if version.quarantines), None)
     if failed is None:
         return None
-    mark = next(iter(failed.asides.values()))
+    mark = next(iter(failed.quarantines.values()))
     return (
         f"{failed.docker_name} was made as the configuration is now and is set aside ({mark.why})"
     )
@@ -401,9 +404,9 @@ def _plan_rotate(
         return None  # `--revoke-first` would retire a password that nothing can replace
     # Every generation up to the request is marked, also those of a former role: nobody can tell
     # which one leaked, and during a rollout or after a rollback services are not on the newest.
-    successor = next((v for v in reversed(target.mirrors) if v.was_issued_after(request)), None)
+    successor = next((v for v in reversed(target.versions) if v.was_issued_after(request)), None)
     former = [
-        version for version in target.mirrors if not successor or version.order < successor.order
+        version for version in target.versions if not successor or version.order < successor.order
     ]
     former += target.others
     notes = tuple(
@@ -421,7 +424,7 @@ def _early_revocation_action(version: SecretVersion, request: OperatorRequest) -
     generation is labelled already, has expired or was revoked.
     """
     leased = version.leased
-    if leased is None or leased.ended:
+    if leased is None or leased.gone_at:
         return None
     if request.first:
         if leased.at_once == REVOKE_BEFORE_ROLLOUT and leased.retiring:
@@ -451,7 +454,7 @@ def _is_already_quarantined_by_operator(
 
     The result is False if the request gives a new reason, so that the label is written again.
     """
-    mark = version.asides.get("")
+    mark = version.quarantines.get("")
     return (
         mark is not None
         and mark.by == QuarantineCause.OPERATOR
@@ -484,14 +487,16 @@ def _label_recording_past_failure(
     still know of the failure, since the version may fail again. The dict is empty if none of the
     quarantines for ``service_ids`` comes from a failure.
     """
-    marks = (version.asides.get(service_id) for service_id in service_ids)
+    marks = (version.quarantines.get(service_id) for service_id in service_ids)
     return {FAILED: request.at} if any(mark and mark.by in FAILURE_CAUSES for mark in marks) else {}
 
 
 def _lift_quarantine_actions(
     target: SecretTarget, why: str, request: OperatorRequest
 ) -> tuple[Annotate, ...]:
-    liftable = ((version, quarantines_lifted_by(version, request.do)) for version in target.mirrors)
+    liftable = (
+        (version, quarantines_lifted_by(version, request.do)) for version in target.versions
+    )
     return tuple(
         _lift_quarantine_action(version, service_ids, why, request)
         for version, service_ids in liftable
@@ -511,7 +516,7 @@ def _plan_retry(
     - Updates that waited because of a service's failed release may go ahead.
     """
     why = "an operator wants it tried again"
-    blocked = (version for version in target.mirrors if version.blocks)
+    blocked = (version for version in target.versions if version.blocks)
     at_once = (
         Annotate.for_version(
             version,
@@ -530,10 +535,10 @@ def _plan_retry(
             put={OPERATOR_REQUEST: request.write()},
             drop=frozenset(f"{ROLL}{service_id}" for service_id in service_ids),
         )
-        for version, service_ids in versions_manually_replaced(target.mirrors, swarm)
+        for version, service_ids in versions_manually_replaced(target.versions, swarm)
     )
     held = {
-        version.id: version for version, _ in updates_held_by_failed_release(target.mirrors, swarm)
+        version.id: version for version, _ in updates_held_by_failed_release(target.versions, swarm)
     }
     resumed = (
         Annotate.for_version(
@@ -563,7 +568,7 @@ def _label_names_of_failed_rollouts(version: SecretVersion, swarm: SwarmView) ->
     trying the version again.
     """
     labels = set()
-    for service_id, mark in version.asides.items():
+    for service_id, mark in version.quarantines.items():
         service = swarm.service_by_id.get(service_id)
         if service is None or mark.tried or mark.by not in FAILURE_CAUSES:
             continue
@@ -583,7 +588,7 @@ def _lift_quarantine_action(
     by_hand = (
         service_id
         for service_id in service_ids
-        if service_id and version.asides[service_id].by == QuarantineCause.OPERATOR
+        if service_id and version.quarantines[service_id].by == QuarantineCause.OPERATOR
     )
     records = frozenset(
         f"{ROLL}{service_id}" for service_id in by_hand if service_id in version.records

@@ -77,7 +77,7 @@ def _advice_for_overdue_secret(
     Args:
         too_old: The time ``max_age`` ago. A value that was written then or earlier is overdue.
     """
-    current = next((v for v in target.mirrors if v.identity == target.current), used)
+    current = next((v for v in target.versions if v.identity == target.current), used)
     content = dates[current.id]
     repeated = content.is_older_than(current.identity.created)
     newer = target.vault_version is not None and target.vault_version > used.identity.version

@@ -33,7 +33,7 @@ def protected_rollback_target_ids(
         versions: The secret's mirrored versions, newest first.
         source: The configured source. Versions from another source count as the oldest.
     """
-    ordered = sorted(versions, key=lambda v: v.identity.source != source or v.outlived)
+    ordered = sorted(versions, key=lambda v: v.identity.source != source or v.is_lost_in_restore)
     usable = [
         version
         for version in ordered
@@ -120,10 +120,10 @@ def _ids_kept_although_unneeded(
     kept |= _newest_good_version_ids(target)
     # A generation stays until it is labelled as expired or revoked. For example, only its Docker
     # secret tells the bridge that it still has to rotate a static role.
-    kept.update(v.id for v in target.mirrors if v.leased and not v.leased.ended)
+    kept.update(v.id for v in target.versions if v.leased and not v.leased.gone_at)
     if retain.versions > 1:
         # Newer versions that are deleted in Vault must not push out what `rollback` would choose.
-        former = default_rollback_target(target.mirrors, facts_of=target.facts_of)
+        former = default_rollback_target(target.versions, facts_of=target.facts_of)
         if former:
             kept.add(former.id)
     return kept
@@ -138,7 +138,7 @@ def _newest_good_version_ids(target: SecretTarget) -> set[str]:
     ``retain.versions`` alone would not protect them from pruning: while no service runs with the
     secret, any number of untried versions may follow them.
     """
-    good = [v for v in target.mirrors if v.is_rollout_complete and not v.is_quarantined_for_all]
+    good = [v for v in target.versions if v.is_rollout_complete and not v.is_quarantined_for_all]
     served = [version for version in good if version.counts_as_working]
     newest = good[:1] + served[:1]
     return {v.id for v in newest if is_usable(v, HandoutPurpose.ROLLOUT, target.facts_of(v))}
@@ -147,9 +147,9 @@ def _newest_good_version_ids(target: SecretTarget) -> set[str]:
 def _file_removals_of_destroyed_versions(
     target: SecretTarget, destroyed: Collection[str], swarm: SwarmView
 ) -> Iterator[RemoveSecret]:
-    for version in target.mirrors:
+    for version in target.versions:
         if version.id in destroyed and version.id in swarm.needed_secret_ids:
-            yield from _removals_of_unneeded_files(version, target.mirrors[0], swarm)
+            yield from _removals_of_unneeded_files(version, target.versions[0], swarm)
 
 
 def _removals_of_unneeded_files(
@@ -242,7 +242,9 @@ def _retained_version_ids(
     versions, and the three newest usable versions without any failure or quarantine.
     """
     # Services are rolled back to these, and a redeployed service begins with the newest of them.
-    usable = [v for v in versions if v.id not in target.ended and not v.is_quarantined_for_all]
+    usable = [
+        v for v in versions if v.id not in target.retired_ids and not v.is_quarantined_for_all
+    ]
     # An operator who rolls back needs a version that no service has failed on.
     sound = [v for v in usable if not (v.quarantined or v.has_failed)]
     kept: set[str] = set()

@@ -87,7 +87,7 @@ def with_adoptions_retried(world: World, desired: Desired) -> World:
     It also becomes pending once its hand-made Docker secrets are gone, and then ends without a
     write.
     """
-    requests = world.swarm.wishes
+    requests = world.swarm.operator_requests
     if all(request.refused_with is None for request in requests.values()):
         return world
     revived = {}
@@ -101,4 +101,4 @@ def with_adoptions_retried(world: World, desired: Desired) -> World:
             revived[secret.name] = replace(request, refused="", refused_with=None)
     if not revived:
         return world
-    return replace(world, swarm=replace(world.swarm, wishes={**requests, **revived}))
+    return replace(world, swarm=replace(world.swarm, operator_requests={**requests, **revived}))

@@ -26,7 +26,7 @@ def removal_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
 
 
 def _removal_messages(target: SecretTarget) -> Iterator[str]:
-    if not any(version.removed for version in target.mirrors):
+    if not any(version.removed for version in target.versions):
         return
     current = target.newest_usable
     if current is None:
@@ -34,7 +34,7 @@ def _removal_messages(target: SecretTarget) -> Iterator[str]:
     if current.removed and current.available_files:
         holders = ", ".join(file.name for file in current.available_files.values())
         yield f"{current.docker_name} was removed, and its value is left only in {holders}"
-    older = (version for version in target.mirrors if version.order < current.order)
-    former = next((v for v in older if not v.has_failed and v.id not in target.ended), None)
+    older = (version for version in target.versions if version.order < current.order)
+    former = next((v for v in older if not v.has_failed and v.id not in target.retired_ids), None)
     if former and former.is_gone:
         yield f"the rollback target {former.docker_name} was removed"

@@ -65,7 +65,7 @@ class SecretTarget:
     """The version that one secret should have, and the state of all its versions.
 
     Attributes:
-        mirrors: The mirrored versions from the configured source, newest first.
+        versions: The mirrored versions from the configured source, newest first.
         others: The mirrored versions that come from a formerly configured source, or that Vault
             lost when it was restored.
         vault_version: Vault's current version number, or that of the newest generation; None if
@@ -74,11 +74,11 @@ class SecretTarget:
         destroyed: Ids of the versions that are destroyed in Vault, or whose credential is no longer
             valid.
         deletions: For each version that was deleted or destroyed in Vault, which of the two; by id.
-        outlived: The versions that Vault lost when it was restored, and that have yet to be
+        lost_in_restore: The versions that Vault lost when it was restored, and that have yet to be
             quarantined for that reason.
         failing: A static role's password that tasks fail on. It is to be quarantined now, so that
             the role can be rotated.
-        ended: Ids of the generations that no further service may get.
+        retired_ids: Ids of the generations that no further service may get.
         presumed_expired_ids: Ids of the generations that are past their last known expiry, although
             Vault has not confirmed that they expired. They are not withheld for that. They only
             explain the failures of their tasks, so that no other version or release is blamed.
@@ -96,15 +96,15 @@ class SecretTarget:
     """
 
     secret: DesiredSecret
-    mirrors: tuple[SecretVersion, ...]
+    versions: tuple[SecretVersion, ...]
     others: tuple[SecretVersion, ...]
     vault_version: int | None = None
     current: Identity | None = None
     destroyed: frozenset[str] = frozenset()
     deletions: Mapping[str, Deletion] = field(default_factory=dict)
-    outlived: tuple[SecretVersion, ...] = ()
+    lost_in_restore: tuple[SecretVersion, ...] = ()
     failing: SecretVersion | None = None
-    ended: frozenset[str] = frozenset()
+    retired_ids: frozenset[str] = frozenset()
     presumed_expired_ids: frozenset[str] = frozenset()
     unproven: Mapping[str, Hold] = field(default_factory=dict)
     urgent: Mapping[str, str] = field(default_factory=dict)
@@ -117,11 +117,11 @@ class SecretTarget:
 
     @property
     def all_versions(self) -> tuple[SecretVersion, ...]:
-        """All mirrored versions of the secret: ``mirrors``, followed by ``others``.
+        """All mirrored versions of the secret: ``versions``, followed by ``others``.
 
         So versions from a formerly configured source, or lost in a restore of Vault, come last.
         """
-        return (*self.mirrors, *self.others) if self.others else self.mirrors
+        return (*self.versions, *self.others) if self.others else self.versions
 
     @property
     def newest_usable(self) -> SecretVersion | None:
@@ -130,8 +130,8 @@ class SecretTarget:
         This skips versions that are quarantined for all services, and generations that no further
         service may get.
         """
-        for version in self.mirrors:
-            if not version.is_quarantined_for_all and version.id not in self.ended:
+        for version in self.versions:
+            if not version.is_quarantined_for_all and version.id not in self.retired_ids:
                 return version
         return None
 
@@ -142,7 +142,7 @@ class SecretTarget:
         The rollback has quarantined them for all services.
         """
         versions = []
-        for version in self.mirrors:
+        for version in self.versions:
             if version.rolled_back:
                 versions.append(version)
             elif versions:
@@ -153,7 +153,7 @@ class SecretTarget:
     def operator_rollback_target(self) -> SecretVersion | None:
         """The version that an operator's latest `rollback` returned to; None if there is none."""
         below_rollback = False
-        for version in self.mirrors:
+        for version in self.versions:
             if version.rolled_back:
                 below_rollback = True
             elif below_rollback:
@@ -174,7 +174,7 @@ class SecretTarget:
         unusable.
         """
         deletion = self.deletions.get(version.id, Deletion.NONE)
-        return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.ended)
+        return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.retired_ids)
 
     def why_withheld(self, version: SecretVersion) -> str | None:
         """Return why a version is withheld; None if it is not.
@@ -192,7 +192,7 @@ class SecretTarget:
         def facts_of(other: SecretVersion) -> VersionFacts:
             return replace(self.facts_of(other), service_id=service_id)
 
-        targets = rollback_targets(self.mirrors, version, HandoutPurpose.ROLLOUT, facts_of)
+        targets = rollback_targets(self.versions, version, HandoutPurpose.ROLLOUT, facts_of)
         return next((other for other in targets if other.counts_as_working), None)
 
     def ids_quarantined_by_adoption(self, service_id: str) -> set[str]:
@@ -202,7 +202,7 @@ class SecretTarget:
         quarantined for the service, only so that the adoption does not restart it. If the service
         gets `db_v2` in another way, such as a deploy, the bridge does not roll it back.
         """
-        return ids_quarantined_by_adoption(self.mirrors, service_id)
+        return ids_quarantined_by_adoption(self.versions, service_id)
 
     def version_for_service(self, service_id: str) -> SecretVersion | None:
         """Return the newest version that a service may be updated to; None if there is none."""
@@ -216,7 +216,7 @@ class SecretTarget:
         failed_on_newer = False
         newer_is_blamed = False
         fallback = None
-        for version in self.mirrors:
+        for version in self.versions:
             if version == former:
                 return version
             if version.is_quarantined_for(service_id, *FAILURE_CAUSES):
@@ -225,7 +225,7 @@ class SecretTarget:
                 service_id, QuarantineCause.FAILURE, QuarantineCause.SUSPECT
             ):
                 newer_is_blamed = True
-            if version.is_quarantined_for(service_id) or version.id in self.ended:
+            if version.is_quarantined_for(service_id) or version.id in self.retired_ids:
                 continue
             if newer_is_blamed and self._is_unproven_with_good_fallback(version, service_id):
                 continue  # it may be as bad as the newer version, and a good version exists
@@ -251,7 +251,9 @@ class SecretTarget:
     def version_before_rollback(self, service_id: str) -> SecretVersion | None:
         """Return the version that a service had baked on before an operator's latest rollback."""
         for version in self.rolled_back:
-            usable = version.id not in self.ended and service_id not in version.quarantined_for
+            usable = (
+                version.id not in self.retired_ids and service_id not in version.quarantined_for
+            )
             if usable and version.has_baked(service_id):
                 return version
         return None
@@ -263,10 +265,10 @@ class SecretTarget:
         with no other change in the same update. A version also gets another try if the service
         has failed both with and without it.
         """
-        if not self.mirrors:
+        if not self.versions:
             return None
-        newest = self.mirrors[0]
-        if newest.id in self.ended or not newest.will_be_retried_on(service_id):
+        newest = self.versions[0]
+        if newest.id in self.retired_ids or not newest.will_be_retried_on(service_id):
             return None
         return newest
 
@@ -283,7 +285,7 @@ def find_target(
     versions: list[SecretVersion] = []
     others: list[SecretVersion] = []
     for version in world.swarm.versions_of(instance, secret.name):
-        if version.identity.source == secret.source and not version.outlived:
+        if version.identity.source == secret.source and not version.is_lost_in_restore:
             versions.append(version)
         else:
             others.append(version)
@@ -299,7 +301,7 @@ def find_target(
     number, current, hold = _current_version_in_vault(secret, world.vault, now)
     target = SecretTarget(
         secret=secret,
-        mirrors=tuple(versions),
+        versions=tuple(versions),
         others=tuple(others),
         vault_version=number,
         current=current,
@@ -352,7 +354,7 @@ def _deletions_seen_before_outage(
     are not written until a second read confirms that the path is missing, nor while many paths are
     missing at once. So this takes Vault's last answer from memory.
     """
-    confirmation = memory.second_looks.get(secret.name)
+    confirmation = memory.pending_confirmations.get(secret.name)
     document = vault.result_for(secret.source)
     in_outage = isinstance(document, Unreadable) and document.is_vault_unavailable
     if confirmation is None or not in_outage:
@@ -386,14 +388,14 @@ def _with_action_to_mirror_current_version(
     """
     secret = target.secret
     order = current.order
-    higher = tuple(version for version in target.mirrors if order < version.identity.order)
-    copies = tuple(version for version in target.mirrors if version.identity == current)
+    higher = tuple(version for version in target.versions if order < version.identity.order)
+    copies = tuple(version for version in target.versions if version.identity == current)
 
     if higher and not _was_written_after_restore(current, copies, higher):
         # A standby lags, or a snapshot was restored. Only the next write to Vault shows which.
         message = (
             f"Vault's current version of {secret.source} is {current.version}, older than"
-            f" {target.mirrors[0].docker_name}; a snapshot restored, or a standby that lags"
+            f" {target.versions[0].docker_name}; a snapshot restored, or a standby that lags"
         )
         return replace(target, hold=_make_hold(secret, Reason.VERSION_WENT_BACK, message))
     if not copies:
@@ -405,7 +407,7 @@ def _with_action_to_mirror_current_version(
 
     # The current version is mirrored.
     if higher:
-        return replace(target, outlived=higher)  # Vault was restored, and written to since
+        return replace(target, lost_in_restore=higher)  # Vault was restored, and written to since
     if needs_recreating(copies[0], secret, swarm):
         why = f"a Docker secret of version {current.version} was removed"
         return _with_action_to_recreate(target, copies[0], why, instance, swarm, memory)
@@ -439,7 +441,7 @@ def _with_create_action(
         if copies:
             return replace(target, not_remade=creation)  # the existing copy stays the target
         return replace(target, hold=creation)
-    pending = swarm.wishes.get(target.secret.name)
+    pending = swarm.operator_requests.get(target.secret.name)
     if copies:
         former = _version_to_compare_for_resync(target, copies, swarm)
         requester = requested_by_label(pending, RequestCommand.RESYNC)
@@ -451,7 +453,7 @@ def _with_create_action(
             why=f"an operator wants version {number} recreated, as the configuration is now",
             former=(former.id, former.docker_name) if former else None,
         )
-    if rollback := rollback_requested_after_write(current, target.mirrors, pending):
+    if rollback := rollback_requested_after_write(current, target.versions, pending):
         labels = {**creation.labels, **quarantine_labels_for_rollback(rollback)}
         creation = replace(creation, labels=labels)
     return replace(target, create=creation)

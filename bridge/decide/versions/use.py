@@ -181,13 +181,13 @@ def _may_have_caused_task_failure(
     if not others <= swarm.secret_by_id.keys():
         return False  # another of the task's Docker secrets was pruned since
     for other in filter(None, map(swarm.version_by_id.get, others)):
-        if task.seen <= other.created:
+        if task.state_at <= other.created:
             continue  # the service skipped that version: the task ran on an earlier one
         if _was_other_version_unproven(other, newest, task.service_id):
             return False  # the service had yet to prove the other secret's version
         if other.id in swarm.service_by_id[task.service_id].secret_ids:
             continue  # nothing tells the two apart while the service has both
-        if other.is_quarantined_for(task.service_id) or now - task.seen >= RECOVERY_PERIOD:
+        if other.is_quarantined_for(task.service_id) or now - task.state_at >= RECOVERY_PERIOD:
             return False  # the other version is quarantined, or replacing it ended the failures
     return True
 

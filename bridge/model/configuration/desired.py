@@ -283,8 +283,8 @@ class DesiredSecret:
         aliases: Pairs of a file and the fixed name that holds that file's newest proven version.
         stack_keys: Pairs of a stack and the key under which its Compose files refer to the secret.
         adopt_names: Names of its hand-made Docker secrets other than ``name`` and ``name_vN``.
-        mistake: A message if the configuration asks for fields that no credential of this source
-            can have; otherwise empty.
+        config_error: A message if the configuration asks for fields that no credential of this
+            source can have; otherwise empty.
         file_stack_keys, file_adopt_names: Like ``stack_keys`` and ``adopt_names``, but configured
             for one of the secret's ``files``. Each tuple begins with that file's name.
         rotates: Pairs of a file and whether that file's age counts towards ``max_age``. For a file
@@ -304,7 +304,7 @@ class DesiredSecret:
     adopt_names: tuple[str, ...] = ()
     file_stack_keys: tuple[tuple[str, str, str], ...] = ()
     file_adopt_names: tuple[tuple[str, str], ...] = ()
-    mistake: str = ""
+    config_error: str = ""
     rotates: tuple[tuple[str, bool], ...] = ()
 
     def with_fields(self, names: Collection[str]) -> DesiredSecret:
@@ -393,7 +393,7 @@ class Tree:
     """A KV folder in which each path becomes a secret.
 
     Attributes:
-        place: The folder's prefix in Vault.
+        folder: The folder's prefix in Vault.
         name: Pattern of the secret names, as in ``shop_{path}``.
         content: The rules for rendering each secret.
         max_secrets: The maximum number of paths. Above it, nothing new is mirrored.
@@ -403,7 +403,7 @@ class Tree:
         alias: Whether each secret gets an alias with the secret's own name.
     """
 
-    place: Prefix
+    folder: Prefix
     name: str
     content: Content
     max_secrets: int = 500
@@ -483,7 +483,7 @@ class Rollout:
         bake: How long all tasks of a service must stay up on a version to prove it.
         timeout: The longest time in which no further task comes up on the new version. After that
             the rollout fails.
-        all_go_back: Whether a version that fails on one service is quarantined for all, so that
+        rolls_back_all: Whether a version that fails on one service is quarantined for all, so that
             they all roll back.
         windows: The times at which rollouts may start; empty for any time.
         holds_drift: Whether a service that somebody else moved to another version is left there.
@@ -505,7 +505,7 @@ class Rollout:
     settle_max: float = 300.0
     bake: float = DEFAULT_BAKE
     timeout: float = 600.0
-    all_go_back: bool = False
+    rolls_back_all: bool = False
     windows: tuple[Window, ...] = ()
     holds_drift: bool = False
     skips_unchanged: bool = False
@@ -621,7 +621,7 @@ class Desired:
                 sources[secret.content.lease.role] = None
             if secret.lease.rotate_on:
                 sources[secret.lease.rotate_on] = None
-        sources |= dict.fromkeys(tree.place for tree in self.trees)
+        sources |= dict.fromkeys(tree.folder for tree in self.trees)
         return tuple(sources)
 
     def secret_called(self, name: str) -> str:

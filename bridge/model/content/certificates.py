@@ -22,13 +22,13 @@ def has_pem(files: Files) -> bool:
 
 
 def certificate_flaws(
-    files: Files, now: float, *, beside: Files | None = None, former: Files | None = None
+    files: Files, now: float, *, sibling_files: Files | None = None, former: Files | None = None
 ) -> list[Flaw]:
     """Return the reasons why the certificates and keys in a version's files cannot work.
 
     Args:
-        beside: The files that other secrets make of the same version in Vault, under names of their
-            own. One of them may have the key to this secret's certificate.
+        sibling_files: The files that other secrets make of the same version in Vault, under names
+            of their own. One of them may have the key to this secret's certificate.
         former: Both kinds of files as they were in the version in use. They show which certificates
             are meant to have a key.
     """
@@ -38,7 +38,7 @@ def certificate_flaws(
     from bridge.model.content.pairs import flaws_of_pairs  # noqa: PLC0415 - it imports cryptography
 
     flaws = [Flaw(sign=b.sign, file=file) for file, blocks in own.items() for b in blocks if b.sign]
-    blocks = own | _blocks_by_file(beside or {})
+    blocks = own | _blocks_by_file(sibling_files or {})
     flaws += flaws_of_pairs(blocks, _blocks_by_file(former or {}), own.keys(), now)
     return list(dict.fromkeys(flaws))
 

@@ -91,28 +91,28 @@ def files_paired_with(own: BlocksByFile, other: BlocksByFile) -> list[str]:
     return list(dict.fromkeys(files))
 
 
-def _without_their_key(found: _Inventory) -> list[_Certificate]:
+def _without_their_key(inventory: _Inventory) -> list[_Certificate]:
     """Return the leaf certificates that lack a key, if a key lacks its certificate too."""
-    leaves = [certificate for certificate in found.unpaired if not certificate.is_authority]
-    if len({leaf.public_key for leaf in leaves}) <= found.unknown_keys:
+    leaves = [certificate for certificate in inventory.unpaired if not certificate.is_authority]
+    if len({leaf.public_key for leaf in leaves}) <= inventory.unknown_keys:
         return []  # each may belong to a key that cannot be judged
-    return leaves if found.unpaired_keys else []
+    return leaves if inventory.unpaired_keys else []
 
 
-def _that_lost_their_key(found: _Inventory, former: BlocksByFile) -> list[_Certificate]:
+def _that_lost_their_key(inventory: _Inventory, former: BlocksByFile) -> list[_Certificate]:
     """Return the certificates without a key that have taken the place of one with a key.
 
     Only this shows a stale `fullchain.pem` beside a new pair. It also covers the self-signed
     certificates of `openssl req -x509`, which look like those of a CA.
     """
-    if found.unknown_keys or not found.keys:
+    if inventory.unknown_keys or not inventory.keys:
         return []
     before = _take_inventory(former)
-    lost = _count_by_file(before.paired) - _count_by_file(found.paired)
-    gained = _count_by_file(found.unpaired) - _count_by_file(before.unpaired)
+    lost = _count_by_file(before.paired) - _count_by_file(inventory.paired)
+    gained = _count_by_file(inventory.unpaired) - _count_by_file(before.unpaired)
     files = lost.keys() & gained.keys()
-    replacements = [c for c in found.unpaired if c.file in files]
-    if not found.unpaired_keys:
+    replacements = [c for c in inventory.unpaired if c.file in files]
+    if not inventory.unpaired_keys:
         # A file `ca` may have had a copy of the server's self-signed certificate.
         return [c for c in replacements if not (c.is_authority or c.is_self_issued)]
     had_authority = {c.file for c in before.paired if c.is_authority}
@@ -124,13 +124,13 @@ def _count_by_file(certificates: Sequence[_Certificate]) -> Counter[str]:
     return Counter(certificate.file for certificate in certificates)
 
 
-def _expired(found: _Inventory, now: float) -> list[_Certificate]:
+def _expired(inventory: _Inventory, now: float) -> list[_Certificate]:
     """Return the expired certificates that a server would present."""
-    if found.paired:
-        renewed = {c.public_key for c in found.paired if c.expires >= now}
-        return [c for c in found.paired if c.public_key not in renewed]
+    if inventory.paired:
+        renewed = {c.public_key for c in inventory.paired if c.expires >= now}
+        return [c for c in inventory.paired if c.public_key not in renewed]
     # The key is elsewhere. One leaf that leads its file is no bundle of trusted certificates.
-    leaves = [certificate for certificate in found.unpaired if not certificate.is_authority]
+    leaves = [certificate for certificate in inventory.unpaired if not certificate.is_authority]
     if len({leaf.public_key for leaf in leaves}) != 1 or any(c.expires >= now for c in leaves):
         return []
     return [leaf for leaf in leaves if leaf.is_first_in_file]

@@ -194,7 +194,7 @@ class TendGeneration:
 
     Attributes:
         grace: For ``SHORTEN``: the lease's remaining lifetime in seconds.
-        patience: For a renewal: the maximum delay before a retry, in seconds.
+        max_retry_delay: For a renewal: the maximum delay before a retry, in seconds.
         absent: Ids of tasks on nodes that are down. The credential is no longer kept valid for
             them.
         even_used: For ``REVOKE``: whether to revoke while the credential is in use
@@ -209,7 +209,7 @@ class TendGeneration:
     reason: Reason
     why: str
     grace: float = 0.0
-    patience: float = 0.0
+    max_retry_delay: float = 0.0
     absent: frozenset[str] = frozenset()
     even_used: bool = False
     at: float = 0.0

@@ -62,7 +62,7 @@ class Change:
         moves: For a rollout: the secrets that change.
         now: Whether the next cycle makes this change. Otherwise it follows from that cycle's
             changes, or waits for its turn.
-        back: Whether it is a rollback.
+        is_rollback: Whether it is a rollback.
         wave: For a rollout in waves: the wave's number, from 1; otherwise 0.
         verified: Whether the new Docker secret is known to have the configured content. False for a
             KV version, whose value is not read until it is mirrored.
@@ -82,7 +82,7 @@ class Change:
     created: str = ""
     moves: tuple[PlannedMove, ...] = ()
     now: bool = True
-    back: bool = False
+    is_rollback: bool = False
     wave: int = 0
     verified: bool = True
 

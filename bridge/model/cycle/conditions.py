@@ -161,19 +161,19 @@ class LeaseCondition:
 
     Attributes:
         version: Number of the generation.
-        lease_ends: When the credential expires unless its lease is renewed.
-        custody_ends: When the custody token that owns the lease expires unless it is renewed.
-        hard_end: Maximum expiry: the time beyond which the role allows no renewal.
+        lease_expires_at: When the credential expires unless its lease is renewed.
+        custody_expires_at: When the custody token that owns the lease expires unless it is renewed.
+        max_expiry: Maximum expiry: the time beyond which the role allows no renewal.
         next: Description of the next step for this generation.
         next_at: When that step is due.
         because: Description of the reason for that step.
         role: Name of its role in Vault.
         user: Name of the database user; empty if unknown.
-        static: Whether the credential is the password of a static role. ``lease_ends`` is then
-            the time of Vault's own next rotation.
-        serial: Serial number, if the credential is a certificate. ``lease_ends`` is then its
+        static: Whether the credential is the password of a static role. ``lease_expires_at`` is
+            then the time of Vault's own next rotation.
+        serial: Serial number, if the credential is a certificate. ``lease_expires_at`` is then its
             expiry.
-        by_expiry: Whether the next step is due because ``hard_end`` is near.
+        by_expiry: Whether the next step is due because ``max_expiry`` is near.
         retiring: Whether the bridge has stopped renewing it on purpose.
         may_still_work: Whether it is retired or lost, but is not known to be invalid.
         unconfirmed_users: The users that it has replaced, and who may still have access although
@@ -181,9 +181,9 @@ class LeaseCondition:
     """
 
     version: int
-    lease_ends: float | None
-    custody_ends: float | None
-    hard_end: float | None
+    lease_expires_at: float | None
+    custody_expires_at: float | None
+    max_expiry: float | None
     next: str
     next_at: float | None = None
     because: str = ""
@@ -202,10 +202,10 @@ class LeaseCondition:
 
         A lease expires no later than its custody token, and a certificate no later than its chain.
         """
-        limit = self.hard_end if self.serial else self.custody_ends
-        if self.lease_ends is None or limit is None:
-            return self.lease_ends
-        return min(self.lease_ends, limit)
+        limit = self.max_expiry if self.serial else self.custody_expires_at
+        if self.lease_expires_at is None or limit is None:
+            return self.lease_expires_at
+        return min(self.lease_expires_at, limit)
 
     @property
     def invalidated_by(self) -> InvalidatedBy:

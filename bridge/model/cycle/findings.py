@@ -45,7 +45,7 @@ class VersionFailure:
 
 def failure_of(version: SecretVersion, service_id: str, swarm: SwarmView) -> VersionFailure:
     """Return the failure in a version's label for one service; the empty id means all services."""
-    mark, service = version.asides[service_id], swarm.service_by_id.get(service_id)
+    mark, service = version.quarantines[service_id], swarm.service_by_id.get(service_id)
     may_be_service = mark.by == QuarantineCause.SERVICE or mark.is_undecided
     return VersionFailure(
         reason=Reason.SERVICE_UNHEALTHY if may_be_service else Reason.ROLL_FAILED,
@@ -61,7 +61,7 @@ def failures_of(version: SecretVersion, swarm: SwarmView) -> list[VersionFailure
     """Return a version's failures: first the verdicts, and among them those that name a service."""
     verdicts = version.failed_service_ids
     service_ids = sorted(
-        version.quarantines(*FAILURE_CAUSES),
+        version.quarantine_messages(*FAILURE_CAUSES),
         key=lambda id_: (id_ not in verdicts, id_ not in swarm.service_by_id),
     )
     return [failure_of(version, service_id, swarm) for service_id in service_ids]

@@ -76,10 +76,10 @@ class LeaderLeaseHolder:
         configuration: The fingerprint of its configuration (``Desired.digest_for_peers``).
         at: When it last renewed the lease, RFC 3339, by its own clock; for display only.
         container: The id of its container; empty outside a container.
-        seen: The errors that it has seen in Vault, by secret name. Each says why the secret's
-            current version cannot be used.
+        vault_errors: The errors that it has seen in Vault, by secret name. Each says why the
+            secret's current version cannot be used.
         watch_period: Seconds between its polls of each Vault path; 0 if not reported.
-        ended: Whether this machine or the swarm shows that it has exited.
+        has_exited: Whether this machine or the swarm shows that it has exited.
         unchecked: Why it cannot test a credential in use by logging in to the database
             (``precheck``), by secret name.
     """
@@ -90,9 +90,9 @@ class LeaderLeaseHolder:
     configuration: str
     at: str
     container: str = ""
-    seen: VaultErrors = field(default_factory=dict)
+    vault_errors: VaultErrors = field(default_factory=dict)
     watch_period: float = 0.0
-    ended: bool = False
+    has_exited: bool = False
     unchecked: Mapping[str, WhyCredentialIsUnchecked] = field(default_factory=dict)
 
     def write(self) -> str:
@@ -117,9 +117,9 @@ class LeaderLeaseHolder:
             holder = cls(
                 **required,
                 container=container,
-                seen=errors,
+                vault_errors=errors,
                 watch_period=period,
-                ended=False,
+                has_exited=False,
                 unchecked=_read_why_credentials_are_unchecked(raw.get("unchecked")),
             )
             parse_nanoseconds(holder.at)
@@ -144,7 +144,7 @@ class LeaderLeaseHolder:
 
     def leads(self, now: float) -> bool:
         """Return whether this bridge's claim to lead is unexpired, and no exit of it is known."""
-        return self.is_unexpired(now) and not self.ended
+        return self.is_unexpired(now) and not self.has_exited
 
     def has_configuration(self, desired: Desired) -> bool:
         """Return whether the leader runs with exactly this configuration."""

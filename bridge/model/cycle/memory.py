@@ -25,14 +25,14 @@ class TaskWatch:
 
     Attributes:
         wanted: Ids of the Docker secrets that the tasks should hold.
-        frame: The template hash: a fingerprint of the TaskTemplate without its secrets.
+        template_hash: The template hash: a fingerprint of the TaskTemplate without its secrets.
         good: Ids of the running tasks that hold all of ``wanted``.
         since: The time from which all tasks in ``good`` were up, and no task was missing or had
             other secrets.
         best: The highest number of tasks in ``good`` at any one read.
         idle: The seconds for which the rollout was seen to make no progress: the service has not
             converged, and ``best`` has not increased.
-        looked: The time of the latest read of the tasks.
+        read_at: The time of the latest read of the tasks.
         died: Whether a task has failed while Swarm's update was not monitoring it.
         lost: Ids of the service's tasks that were observed on nodes that were down.
         stuck: Observed seconds during which no task could start. They are excluded from ``idle``.
@@ -48,12 +48,12 @@ class TaskWatch:
     """
 
     wanted: frozenset[str]
-    frame: str = ""
+    template_hash: str = ""
     good: frozenset[str]
     since: float
     best: int
     idle: float
-    looked: float
+    read_at: float
     died: bool = False
     lost: frozenset[str] = frozenset()
     stuck: float = 0.0
@@ -77,7 +77,7 @@ class TaskWatch:
         return replace(
             self,
             since=self.since + seconds,
-            looked=self.looked + seconds,
+            read_at=self.read_at + seconds,
             up_since=_shift_times(self.up_since, seconds),
             crashed_at=None if self.crashed_at is None else self.crashed_at + seconds,
         )
@@ -92,7 +92,7 @@ class TimeOnAliasedVersion:
     Attributes:
         earlier: The total from earlier rollouts that a deploy interrupted.
         current: The time in the current rollout.
-        looked: The time of the latest read of the tasks.
+        read_at: The time of the latest read of the tasks.
         starting: The seconds, across all rollouts, in which tasks were starting on the version and
             none ran.
         interruptions: The number of rollouts that a deploy interrupted.
@@ -101,14 +101,14 @@ class TimeOnAliasedVersion:
 
     earlier: float = 0.0
     current: float = 0.0
-    looked: float
+    read_at: float
     starting: float = 0.0
     interruptions: int = 0
     is_in_spec: bool = False
 
     def shifted(self, seconds: float) -> TimeOnAliasedVersion:
         """Return a copy with ``seconds`` added to its timestamp, after the clock has jumped."""
-        return replace(self, looked=self.looked + seconds)
+        return replace(self, read_at=self.read_at + seconds)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -179,13 +179,13 @@ class Memory:
     """The state that a process keeps from one cycle to the next.
 
     Attributes:
-        seen: Vault's current version and when it was first observed, by secret name.
+        first_observed: Vault's current version and when it was first observed, by secret name.
         watches: The observations of services in a rollout, by service id.
         verdicts: Content that this process refused, by secret name, until the state config has it.
         backoffs: Delays after failures, by ``backoff_key_of``.
         rolls: The times at which each service was rolled to each Docker secret, by
             ``(service id, secret id)``.
-        second_looks: Pending confirmations of something missing in Vault, by secret name.
+        pending_confirmations: Pending confirmations of something missing in Vault, by secret name.
         vanished: The start of the first lookup that did not find a generation's lease, by Docker
             secret id.
         dates: The times of dated events on this process's clock, by ``(object id, original date)``.
@@ -201,12 +201,12 @@ class Memory:
         lives: The last known lifetime of each lease and static password, by Docker secret id.
     """
 
-    seen: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)
+    first_observed: Mapping[str, tuple[Identity, float]] = field(default_factory=dict)
     watches: Mapping[str, TaskWatch] = field(default_factory=dict)
     verdicts: Mapping[str, ContentVerdict] = field(default_factory=dict)
     backoffs: Mapping[str, Backoff] = field(default_factory=dict)
     rolls: Mapping[tuple[str, str], tuple[float, ...]] = field(default_factory=dict)
-    second_looks: Mapping[str, PendingConfirmation] = field(default_factory=dict)
+    pending_confirmations: Mapping[str, PendingConfirmation] = field(default_factory=dict)
     vanished: Mapping[str, float] = field(default_factory=dict)
     dates: Mapping[tuple[str, float], float] = field(default_factory=dict)
     met: Mapping[tuple[str, float], float] = field(default_factory=dict)
@@ -246,18 +246,18 @@ class Memory:
     def shifted(self, by: float) -> Memory:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
         shifted_sightings = {
-            name: (identity, time + by) for name, (identity, time) in self.seen.items()
+            name: (identity, time + by) for name, (identity, time) in self.first_observed.items()
         }
         rolls = {}
         for key, times in self.rolls.items():
             rolls[key] = tuple(time + by for time in times)
         return Memory(
-            seen=shifted_sightings,
+            first_observed=shifted_sightings,
             watches=_shifted_records(self.watches, by),
             verdicts=self.verdicts,
             backoffs=_shifted_records(self.backoffs, by),
             rolls=rolls,
-            second_looks=_shifted_records(self.second_looks, by),
+            pending_confirmations=_shifted_records(self.pending_confirmations, by),
             vanished=_shift_times(self.vanished, by),
             dates=_shift_times(self.dates, by),
             met=_shift_times(self.met, by),

@@ -49,8 +49,8 @@ class Plan:
         refusals: Writes that a server refuses, by secret name. The leader stores them in the state
             config, for commands that run in other processes.
         verifications: The services to verify now, in the background.
-        seen: Why Vault's current versions cannot be used, by secret name. The leader's heartbeat
-            publishes them.
+        vault_errors: Why Vault's current versions cannot be used, by secret name. The leader's
+            heartbeat publishes them.
         rollouts: The status of each service that has or gets a secret, by service name.
         unconfirmed: Ids of the generations whose credential is not known to be valid.
     """
@@ -65,7 +65,7 @@ class Plan:
     doubtful: frozenset[str] = frozenset()
     refusals: Mapping[str, RefusedWrite] = field(default_factory=dict)
     verifications: tuple[Verification, ...] = ()
-    seen: VaultErrors = field(default_factory=dict)
+    vault_errors: VaultErrors = field(default_factory=dict)
     rollouts: Mapping[str, RolloutStatus] = field(default_factory=dict)
     unconfirmed: frozenset[str] = frozenset()
 
@@ -201,12 +201,12 @@ class CycleReport:
         at: When the cycle finished, seconds since the epoch.
         took: Its duration in seconds.
         leader: The leader's host if another bridge leads, in which case this one only observes.
-        trouble: The error message of a failed cycle, without any secret value; otherwise empty.
+        error: The error message of a failed cycle, without any secret value; otherwise empty.
         world: The observed state; None if the cycle read nothing or failed.
         plan: The decision; None without ``world``.
         outcomes: The executed actions and their results, in order.
         holder: The holder of the leader lease, possibly this bridge; None if unknown.
-        credential_ends: When the bridge's own Vault credential expires, seconds since the epoch;
+        login_expires_at: When the bridge's own Vault credential expires, seconds since the epoch;
             None if Vault does not report it or it was not queried.
         outage: After a failed cycle: the state of the leased credentials, if there are any.
     """
@@ -214,12 +214,12 @@ class CycleReport:
     at: float
     took: float
     leader: str = ""
-    trouble: str = ""
+    error: str = ""
     world: World | None = None
     plan: Plan | None = None
     outcomes: tuple[Outcome, ...] = ()
     holder: LeaderLeaseHolder | None = None
-    credential_ends: float | None = None
+    login_expires_at: float | None = None
     outage: Outage | None = None
 
     @property

@@ -73,7 +73,7 @@ class SecretChange:
         - It restores a version that somebody took from the service.
         - It began while the service was failing.
         """
-        return self.record.back or self.record.repairs or self.record.unhealthy
+        return self.record.is_rollback or self.record.repairs or self.record.unhealthy
 
     def began_on_failing_service_since(self, failed_at: float) -> bool:
         """Return whether this rollout began on a failing service, no earlier than ``failed_at``.
@@ -81,11 +81,11 @@ class SecretChange:
         The result is False for a rollback.
         """
         is_later = parse_seconds(self.record.at) >= failed_at
-        return is_later and self.was_unhealthy and not self.record.back
+        return is_later and self.was_unhealthy and not self.record.is_rollback
 
     def matches_task_template(self, service: Service) -> bool:
         """Return whether only secrets have changed in the TaskTemplate since the rollout began."""
-        return service.matches_template_hash(self.record.frame)
+        return service.matches_template_hash(self.record.template_hash)
 
     def has_service_update_started(self, service: Service) -> bool:
         """Return whether Swarm has started an update of the service since the rollout was recorded.
@@ -125,6 +125,6 @@ class RolloutStatus:
     @property
     def only_rolls_back(self) -> bool:
         """Whether every unfinished change of the service is a rollback; True if there is none."""
-        return all(change.record.back for change in self.changes)
+        return all(change.record.is_rollback for change in self.changes)
 
     down_after: tuple[str, ...] = ()

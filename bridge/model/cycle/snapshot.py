@@ -43,20 +43,20 @@ class Snapshot:
     """Vault's state as a running bridge has cached it, handed to a command on the same host.
 
     Attributes:
-        asked: The number of paths that the bridge does not watch, which the command read from Vault
-            itself.
+        extra_reads: The number of paths that the bridge does not watch, which the command read from
+            Vault itself.
         memory: The bridge's knowledge from earlier cycles; see ``write_memory``.
     """
 
     view: VaultView
-    asked: int = 0
+    extra_reads: int = 0
     memory: Memory = field(default_factory=Memory)
 
     @property
     def oldest(self) -> float:
         """The time of the oldest read in the snapshot, seconds since the epoch."""
         leases = (generation.as_of for generation in self.view.generations.values())
-        return min((*self.view.asked.values(), *leases), default=self.view.as_of)
+        return min((*self.view.query_times.values(), *leases), default=self.view.as_of)
 
 
 def write_vault_view(view: VaultView) -> Json:
@@ -140,7 +140,7 @@ def read_vault_view(raw: Mapping[str, Any]) -> VaultView:
         paths=paths,
         again=None if again is None else float(again),
         generations=generations,
-        asked=queried_at,
+        query_times=queried_at,
     )
 
 

@@ -26,8 +26,8 @@ class Finding:
     Attributes:
         where: The configuration key, server or service that was checked.
         code: The exit code that this finding implies.
-        place: The configuration file and its line, counted from 1; None if the finding is not about
-            the configuration.
+        location: The configuration file and its line, counted from 1; None if the finding is not
+            about the configuration.
         missing: The rules that Vault's policy lacks; by default those that the message lists.
         cause: A key that findings share if one fault causes them, although their messages differ.
         unreachable: The host that gave no answer, if that is the finding.
@@ -38,7 +38,7 @@ class Finding:
     where: str
     message: str
     code: Exit = Exit.DONE
-    place: tuple[str, int] | None = None
+    location: tuple[str, int] | None = None
     missing: tuple[Rule, ...] = field(default=(), kw_only=True, compare=False)
     cause: str | None = field(default=None, kw_only=True, compare=False)
     unreachable: str | None = field(default=None, kw_only=True, compare=False)
@@ -51,7 +51,7 @@ class Finding:
 
     def json(self) -> dict[str, Any]:
         """Return the finding as ``--json`` prints it."""
-        file, line = self.place or (None, None)
+        file, line = self.location or (None, None)
         document = {"level": self.level, "where": self.where, "message": self.message}
         return {**document, "file": file, "line": line}
 

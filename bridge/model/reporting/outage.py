@@ -18,7 +18,7 @@ class CredentialDuringOutage:
         static: Whether it is the password of a static role.
         expires: When it expires unless it is renewed.
         custody_expires: When its custody token expires unless it is renewed.
-        hard_end: Its maximum expiry.
+        max_expiry: Its maximum expiry.
         deadline: When it stops working for its services if the outage lasts; also None if no
             service has it.
     """
@@ -29,7 +29,7 @@ class CredentialDuringOutage:
     static: bool = False
     expires: float | None = None
     custody_expires: float | None = None
-    hard_end: float | None = None
+    max_expiry: float | None = None
     deadline: float | None = None
 
 

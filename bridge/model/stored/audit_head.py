@@ -29,7 +29,7 @@ class AuditHead:
         at: When it was written, RFC 3339.
         bridge: The host of the bridge that wrote it.
         signed: The number of the last record that a signature covers; 0 for none.
-        trouble: The error that prevents writing records; empty if there is none.
+        error: The error that prevents writing records; empty if there is none.
         holds: Whether that error holds all changes (``audit.on_failure: hold``).
         lost: Whether a command has recreated the state config, and no leader has written this label
             since. The log may then have records, although ``seq`` is 0.
@@ -40,7 +40,7 @@ class AuditHead:
     at: str = ""
     bridge: str = ""
     signed: int = 0
-    trouble: str = ""
+    error: str = ""
     holds: bool = False
     lost: bool = False
 
@@ -49,7 +49,7 @@ class AuditHead:
         raw = {"seq": self.seq, "hash": self.hash, "at": self.at, "bridge": self.bridge}
         optional = {
             "signed": self.signed,
-            "trouble": self.trouble,
+            "trouble": self.error,
             "holds": self.holds,
             "lost": self.lost,
         }
@@ -66,7 +66,7 @@ class AuditHead:
                 at=str(raw.get("at", "")),
                 bridge=str(raw.get("bridge", "")),
                 signed=int(raw.get("signed", 0)),
-                trouble=str(raw.get("trouble", "")),
+                error=str(raw.get("trouble", "")),
                 holds=bool(raw.get("holds")),
                 lost=bool(raw.get("lost")),
             )

@@ -35,7 +35,7 @@ def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: s
     """Return the ids of the versions that are set aside for a service only because of ``adopt``."""
     ids = set()
     for version in versions:
-        mark = version.asides.get(service_id)
+        mark = version.quarantines.get(service_id)
         if (
             mark
             and not version.is_quarantined_for_all
@@ -54,10 +54,12 @@ def without_quarantines_from_adoption(versions: Sequence[SecretVersion]) -> list
     for version in versions:
         marks = {
             service_id: mark
-            for service_id, mark in version.asides.items()
+            for service_id, mark in version.quarantines.items()
             if not (service_id and is_quarantine_from_adoption(mark, versions))
         }
-        shown.append(version if marks == version.asides else replace(version, asides=marks))
+        shown.append(
+            version if marks == version.quarantines else replace(version, quarantines=marks)
+        )
     return shown
 
 
@@ -129,7 +131,7 @@ class VersionHistory:
         """
         failed = {
             s: quarantine.at
-            for s, quarantine in self.version.asides.items()
+            for s, quarantine in self.version.quarantines.items()
             if quarantine.by in FAILURE_CAUSES
         }
         return {s: RolloutAttempt("", "", at) for s, at in failed.items()} | {
@@ -145,7 +147,7 @@ class VersionHistory:
 
     def quarantines_and_blocks(self) -> Iterator[QuarantineOrBlock]:
         """Yield the version's quarantines, then its rollouts whose tasks could not start."""
-        for service_id, quarantine in self.version.asides.items():
+        for service_id, quarantine in self.version.quarantines.items():
             yield QuarantineOrBlock(
                 service_id, _QUARANTINE_TEXTS[quarantine.by], quarantine.at, quarantine.why
             )
@@ -177,7 +179,7 @@ class VersionHistory:
         """When the version was last quarantined."""
         return (
             max(
-                (parse_seconds(quarantine.at) for quarantine in self.version.asides.values()),
+                (parse_seconds(quarantine.at) for quarantine in self.version.quarantines.values()),
                 default=0,
             )
             or None
@@ -187,7 +189,7 @@ class VersionHistory:
     def out_of_use_at(self) -> float | None:
         """When the credential was confirmed invalid or, for a KV value, when it became unused."""
         leased = self.version.leased
-        return parse_seconds_or_none(leased.ended if leased else self.version.unused)
+        return parse_seconds_or_none(leased.gone_at if leased else self.version.unused)
 
     @property
     def changed_at(self) -> float:
@@ -206,10 +208,10 @@ class VersionHistory:
             for v in newer
             if (quarantine := v.quarantine_for(service_id))
         ]
-        text, failed = name if record.back else f"add {name}", False
+        text, failed = name if record.is_rollback else f"add {name}", False
         if before:
             text = f"{', '.join(before)} -> {name}"
-        elif record.back and quarantined:  # the latest quarantine is why it rolls back
+        elif record.is_rollback and quarantined:  # the latest quarantine is why it rolls back
             other, quarantine = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
             failed = quarantine.by != QuarantineCause.OPERATOR
             text = f"{name} -> {other}" if failed else f"{other} -> {name}"

@@ -69,7 +69,7 @@ class Leased:
             someone who may revoke leases needs.
         accessor: The accessor of the custody token; empty without a lease.
         retiring: When its retirement began and renewals stopped, RFC 3339; empty until then.
-        ended: When lease and custody token were confirmed gone, RFC 3339; empty until then.
+        gone_at: When lease and custody token were confirmed gone, RFC 3339; empty until then.
         at_once: ``now`` to revoke without ``grace``, ``first`` to revoke even while services use
             it; otherwise empty.
         tries: The number of generations issued since the last good one, including this one.
@@ -89,7 +89,7 @@ class Leased:
         requests_after: For a static password: Vault's time of the last write to ``rotate_on`` that
             this generation fulfils, RFC 3339; empty if that path was not read when it was mirrored.
         chain: For a certificate: the digest of its chain; empty if an earlier release issued it.
-        user_place: For a database user: the ``UserLocation`` of its role when it was issued.
+        user_location: For a database user: the ``UserLocation`` of its role when it was issued.
         user_left: Why the user may have outlived its lease; empty if nothing suggests that.
         unconfirmed_users: The users of this and earlier generations whose lease Vault has revoked
             by statements that may have kept them, or their sessions.
@@ -100,7 +100,7 @@ class Leased:
     lease: str = field(repr=False)
     accessor: str = field(repr=False)
     retiring: str = ""
-    ended: str = ""
+    gone_at: str = ""
     at_once: str = ""
     tries: int = 1
     vanished: tuple[str, ...] = ()
@@ -115,7 +115,7 @@ class Leased:
     crashes: int = 0
     requests_after: str = ""
     chain: str = ""
-    user_place: str = ""
+    user_location: str = ""
     user_left: str = ""
     unconfirmed_users: tuple[UnconfirmedUser, ...] = ()
     revocation_failed: str = ""
@@ -126,12 +126,12 @@ class Leased:
 
         Without these labels the bridge could neither check nor revoke the credential.
         """
-        return bool(self.lease or self.serial) and not self.ended
+        return bool(self.lease or self.serial) and not self.gone_at
 
     @property
     def is_retiring_or_invalid(self) -> bool:
         """Whether the credential no longer works, is being retired, has expired or was revoked."""
-        return bool(self.dead or self.retiring or self.ended)
+        return bool(self.dead or self.retiring or self.gone_at)
 
     @classmethod
     def read(cls, labels: Mapping[str, str]) -> Leased | None:
@@ -146,7 +146,7 @@ class Leased:
             lease=lease,
             accessor=accessor,
             retiring=labels.get(RETIRING, ""),
-            ended=labels.get(EXPIRED_OR_REVOKED, ""),
+            gone_at=labels.get(EXPIRED_OR_REVOKED, ""),
             at_once=labels.get(REVOKE_AT_ONCE, ""),
             tries=int(tries) if tries.isdecimal() else 1,
             vanished=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
@@ -161,7 +161,7 @@ class Leased:
             crashes=int(crashes) if crashes.isdecimal() else 0,
             requests_after=labels.get(REQUESTS_AFTER, ""),
             chain=labels.get(CHAIN, ""),
-            user_place=labels.get(USER_LOCATION, ""),
+            user_location=labels.get(USER_LOCATION, ""),
             user_left=labels.get(USER_LEFT, ""),
             unconfirmed_users=read_unconfirmed_users(labels),
             revocation_failed=labels.get(REVOCATION_FAILED, ""),
@@ -285,4 +285,4 @@ class GenerationView:
         """
         if not isinstance(self.lease, Life):
             return False
-        return self.lease.ends <= now and now >= self.as_of + 1.0
+        return self.lease.expires_at <= now and now >= self.as_of + 1.0

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -43,15 +43,15 @@ class RollRecord:
         index: The service's version index that was sent with the update.
         at: When the record was written, RFC 3339.
         done: When the service had converged and baked, RFC 3339; empty until then.
-        frame: The template hash at that time: a fingerprint of the TaskTemplate without its
+        template_hash: The template hash at that time: a fingerprint of the TaskTemplate without its
             secrets.
         unhealthy: Whether the service had fewer tasks than desired at that time.
         started: When the preceding update started, by the engine's clock; 0 if there was none. Only
             a later update can be this rollout.
-        back: Whether this is a rollback. An empty ``before`` then does not mean that the service
-            had no reference.
-        baked: Whether the service has baked on this version before. ``back`` does not imply that,
-            since the rollback target may be a version that the service skipped.
+        is_rollback: Whether this is a rollback. An empty ``before`` then does not mean that the
+            service had no reference.
+        baked: Whether the service has baked on this version before. ``is_rollback`` does not imply
+            that, since the rollback target may be a version that the service skipped.
         repairs: Whether the rollout only undoes a manual change of the service. A later
             ``docker service rollback`` then restores that change, and is no evidence against the
             version.
@@ -73,10 +73,10 @@ class RollRecord:
     index: int
     at: str
     done: str = ""
-    frame: str = ""
+    template_hash: str = ""
     unhealthy: bool = False
     started: float = 0.0
-    back: bool = False
+    is_rollback: bool = False
     baked: bool = False
     repairs: bool = False
     untried: bool = False
@@ -119,12 +119,12 @@ class RollRecord:
             "before": list(self.before),
             "index": self.index,
             "at": self.at,
-            "frame": self.frame,
+            "frame": self.template_hash,
             "started": self.started,
         }
         flags = {
             "ill": self.unhealthy,
-            "back": self.back,
+            "back": self.is_rollback,
             "baked": self.baked,
             "repairs": self.repairs,
             "untried": self.untried,
@@ -146,10 +146,10 @@ class RollRecord:
                 index=int(raw.get("index", 0)),
                 at=str(raw["at"]),
                 done=str(raw.get("done", "")),
-                frame=str(raw.get("frame", "")),
+                template_hash=str(raw.get("frame", "")),
                 unhealthy=bool(raw.get("ill")),
                 started=float(raw.get("started", 0.0)),
-                back=bool(raw.get("back")),
+                is_rollback=bool(raw.get("back")),
                 baked=bool(raw.get("baked")),
                 repairs=bool(raw.get("repairs")),
                 untried=bool(raw.get("untried")),
@@ -190,7 +190,8 @@ class RetriesWithoutVerdict:
     It is then unknown whether the new version is to blame, so the bridge rolls it out again.
 
     Attributes:
-        frame: The service's template hash at its failure. A change of the hash ends the retries.
+        template_hash: The service's template hash at its failure. A change of the hash ends the
+            retries.
         at: When the latest try began, or the version first failed; RFC 3339.
         count: The number of tries so far. The pause between tries grows with it.
         on_healthy: The number of tries that have stopped healthy tasks.
@@ -199,17 +200,22 @@ class RetriesWithoutVerdict:
             failed again once the service has recovered.
     """
 
-    frame: str
+    template_hash: str
     at: str
     count: int = 0
     on_healthy: int = 0
     is_late: bool = False
 
+    def write(self) -> dict[str, object]:
+        """Return the ``tries`` field of a quarantine's label."""
+        raw = {"frame": self.template_hash, "at": self.at, "count": self.count}
+        return raw | {"on_healthy": self.on_healthy} | ({"is_late": True} if self.is_late else {})
+
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> RetriesWithoutVerdict:
         """Parse the ``tries`` field of a quarantine's label."""
         return cls(
-            frame=str(raw["frame"]),
+            template_hash=str(raw["frame"]),
             at=str(raw["at"]),
             count=int(raw["count"]),
             on_healthy=int(raw["on_healthy"]),
@@ -253,7 +259,7 @@ class Quarantine:
         """Serialise the quarantine for a version's ``aside`` label."""
         raw: dict[str, object] = {"by": self.by, "at": self.at, "why": self.why}
         if self.tries:
-            raw["tries"] = {k: v for k, v in asdict(self.tries).items() if v is not False}
+            raw["tries"] = self.tries.write()
         if self.is_final:
             raw["final"] = True
         return json.dumps({**raw, "tried": True} if self.tried else raw)
@@ -289,9 +295,10 @@ class BlockedRollout:
         why: The explanation shown to users, with the engine's masked error.
         at: When the rollout was blocked or retried, RFC 3339.
         tries: The number of consecutive blocked attempts.
-        seen: A fingerprint of the nodes and the service at that time. A change triggers an
+        fingerprint: A fingerprint of the nodes and the service at that time. A change triggers an
             immediate retry.
-        back: Whether the service is rolled back. False if somebody else has changed it since.
+        is_rollback: Whether the service is rolled back. False if somebody else has changed it
+            since.
         again: Whether a retry is in progress.
         short_run: Whether Swarm rolled back because a worker finished its run within ``monitor``.
     """
@@ -300,16 +307,16 @@ class BlockedRollout:
     why: str
     at: str
     tries: int = 1
-    seen: str = ""
-    back: bool = False
+    fingerprint: str = ""
+    is_rollback: bool = False
     again: bool = False
     short_run: bool = False
 
     def write(self) -> str:
         """Serialise this record for a version's label ``blocked.<service id>``."""
         raw = {"reason": self.reason, "why": self.why, "at": self.at, "tries": self.tries}
-        raw |= {"seen": self.seen} if self.seen else {}
-        flags = {"back": self.back, "again": self.again, "short_run": self.short_run}
+        raw |= {"seen": self.fingerprint} if self.fingerprint else {}
+        flags = {"back": self.is_rollback, "again": self.again, "short_run": self.short_run}
         return json.dumps({**raw, **{key: True for key, value in flags.items() if value}})
 
     @classmethod
@@ -325,8 +332,8 @@ class BlockedRollout:
                 why=mask_engine_text(str(raw["why"])),  # as in ``Quarantine.read``
                 at=str(raw["at"]),
                 tries=int(raw.get("tries", 1)),
-                seen=str(raw.get("seen", "")),
-                back=bool(raw.get("back")),
+                fingerprint=str(raw.get("seen", "")),
+                is_rollback=bool(raw.get("back")),
                 again=bool(raw.get("again")),
                 short_run=bool(raw.get("short_run")),
             )

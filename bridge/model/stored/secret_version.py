@@ -76,8 +76,6 @@ from bridge.model.versions.version_name import VersionName, display_name_of_vers
 class SecretVersion:
     """One version of a secret, held in a Docker secret that a bridge manages.
 
-    Older public names call this a "mirror".
-
     Attributes:
         id: The id of the Docker secret.
         docker_name: The name of the Docker secret: ``<secret>_vN``, with a suffix if that was
@@ -99,7 +97,7 @@ class SecretVersion:
         same: The id of an earlier Docker secret with equal bytes; empty if none is known.
         since: The first of the consecutive versions with this content; None if unknown.
         replaces: The versions whose values its rotation takes out of use; empty if unknown.
-        asides: Its quarantines, by service id. The empty id applies to all services.
+        quarantines: Its quarantines, by service id. The empty id applies to all services.
         records: Its rollout records, by service id.
         leased: Its credential, if it is a generation.
         shape: The rules that it was rendered with (``Content.shape``); empty if unknown.
@@ -108,12 +106,12 @@ class SecretVersion:
         blocks: Its rollouts whose tasks could not start, by service id.
         deploys: The latest deploy that named a retired version, by service id.
         about: Ids of all services that its labels mention, including damaged labels.
-        asked: The operator's request that moves services to or away from it; None if there is none,
-            or once they have moved.
+        operator_request: The operator's request that moves services to or away from it; None if
+            there is none, or once they have moved.
         requested: The ``lease.rotate_on`` request that this generation was issued for, if any.
         rollback: The operator's rollback to this version, if that also sets aside Vault versions
             that were not mirrored yet.
-        end_asked: The operator's request to revoke its credential at once, if any.
+        revocation_request: The operator's request to revoke its credential at once, if any.
         failed: The field keeps its released name; read ``failure_cleared_at`` instead.
         file: The entry of the secret's ``files`` that this Docker secret holds; empty without
             ``files``.
@@ -154,7 +152,7 @@ class SecretVersion:
     same: str = ""
     since: ContentOrigin | None = None
     replaces: tuple[ReplacedVersion, ...] = ()
-    asides: Mapping[str, Quarantine] = field(default_factory=dict)
+    quarantines: Mapping[str, Quarantine] = field(default_factory=dict)
     records: Mapping[str, RollRecord] = field(default_factory=dict)
     leased: Leased | None = None
     shape: str = ""
@@ -163,9 +161,9 @@ class SecretVersion:
     blocks: Mapping[str, BlockedRollout] = field(default_factory=dict)
     deploys: Mapping[str, StaleDeploy] = field(default_factory=dict)
     about: frozenset[str] = frozenset()
-    asked: OperatorRequest | None = None
+    operator_request: OperatorRequest | None = None
     requested: RotationRequest | None = None
-    end_asked: OperatorRequest | None = None
+    revocation_request: OperatorRequest | None = None
     rollback: OperatorRequest | None = None
     failed: str = ""
     file: str = ""
@@ -264,7 +262,7 @@ class SecretVersion:
         expired or been revoked.
         """
         source, leased = self.identity.source, self.leased
-        if leased is None or leased.ended:
+        if leased is None or leased.gone_at:
             return ()
         if leased.lease:
             # Of another instance's versions, the guard shows only digests.
@@ -275,22 +273,22 @@ class SecretVersion:
     @property
     def quarantined(self) -> bool:
         """Whether the version is quarantined for any service."""
-        return bool(self.asides)
+        return bool(self.quarantines)
 
     @property
     def is_quarantined_for_all(self) -> bool:
         """Whether the version is quarantined for all services."""
-        return "" in self.asides
+        return "" in self.quarantines
 
     @property
     def quarantined_for(self) -> frozenset[str]:
         """Ids of the services for which it is quarantined; the empty id means all."""
-        return frozenset(self.asides)
+        return frozenset(self.quarantines)
 
     @property
     def rolled_back(self) -> bool:
         """Whether an operator has rolled back from the version, and set it aside for everyone."""
-        return self.is_quarantined_for_all and self.asides[""].by == QuarantineCause.OPERATOR
+        return self.is_quarantined_for_all and self.quarantines[""].by == QuarantineCause.OPERATOR
 
     @property
     def declared_unused_at(self) -> str:
@@ -329,12 +327,12 @@ class SecretVersion:
     @property
     def failed_service_ids(self) -> list[str]:
         """Ids of the services whose failure is blamed on this version alone; "" means all."""
-        return list(self.quarantines(QuarantineCause.FAILURE))
+        return list(self.quarantine_messages(QuarantineCause.FAILURE))
 
     @property
-    def outlived(self) -> bool:
+    def is_lost_in_restore(self) -> bool:
         """Whether Vault lost the version through a restore from an older snapshot."""
-        quarantine = self.asides.get("")
+        quarantine = self.quarantines.get("")
         return quarantine is not None and quarantine.by == QuarantineCause.RESTORE
 
     @property
@@ -410,13 +408,13 @@ class SecretVersion:
         """
         if self.failure_cleared_at and not self.good:
             return True
-        return bool(self.quarantines(*FAILURE_CAUSES))
+        return bool(self.quarantine_messages(*FAILURE_CAUSES))
 
     def _timer_start_times(self) -> frozenset[float]:
         texts = [
             self.identity.created,
             self.good,
-            *(quarantine.at for quarantine in self.asides.values()),
+            *(quarantine.at for quarantine in self.quarantines.values()),
         ]
         texts += [block.at for block in self.blocks.values()]
         if self.leased:
@@ -442,14 +440,14 @@ class SecretVersion:
         is_unambiguous = old.is_hand_made or (same_life and old.version < new.version)
         return ReplacedVersion(self.id, self.docker_name, old.version if is_unambiguous else None)
 
-    def quarantines(self, *causes: QuarantineCause) -> dict[str, str]:
+    def quarantine_messages(self, *causes: QuarantineCause) -> dict[str, str]:
         """Return the message of each quarantine with one of these causes, by service id.
 
         The empty id means all services.
         """
         return {
             service_id: quarantine.why
-            for service_id, quarantine in self.asides.items()
+            for service_id, quarantine in self.quarantines.items()
             if quarantine.by in causes
         }
 
@@ -582,7 +580,7 @@ class SecretVersion:
         """
         record = self.open_rollout_record(service_id)
         return self.counts_as_working or bool(
-            record and record.back and self.is_quarantined_for_all
+            record and record.is_rollback and self.is_quarantined_for_all
         )
 
     def is_baked_or_never_failed(self, service_id: str) -> bool:
@@ -605,9 +603,9 @@ class SecretVersion:
 
         A quarantine for all services takes precedence over a quarantine for this service alone.
         """
-        if not self.asides:
+        if not self.quarantines:
             return None
-        return self.asides.get("") or self.asides.get(service_id)
+        return self.quarantines.get("") or self.quarantines.get(service_id)
 
     def blocked_rollout_to(self, service_id: str) -> BlockedRollout | None:
         """Return the record that a service's tasks could not start in this version's rollout.
@@ -644,7 +642,7 @@ class SecretVersion:
     def is_rolling_forward_to(self, service_id: str) -> bool:
         """Return whether a service's rollout is open, and is no rollback."""
         record = self.open_rollout_record(service_id)
-        return record is not None and not record.back
+        return record is not None and not record.is_rollback
 
     def open_rollout_record(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if that rollout has not finished."""
@@ -663,7 +661,7 @@ class SecretVersion:
         The request is no longer pending for a service that has finished a rollout to this version
         since the request was made.
         """
-        record, request = self.records.get(service_id), self.asked
+        record, request = self.records.get(service_id), self.operator_request
         followed = record and request and parse_seconds(record.done) > parse_seconds(request.at)
         return None if followed else request
 
@@ -671,11 +669,14 @@ class SecretVersion:
         """Return whether this generation's credential was made after a ``rotate`` request."""
         if self.identity.version <= (request.to or 0):
             return False
-        if self.identity.source.ending != InvalidatedBy.ROTATION:
+        if self.identity.source.invalidation != InvalidatedBy.ROTATION:
             return True  # it is issued when it is mirrored
         # A static password may be older than its Docker secret. The clocks of Vault and of the
         # operator may differ, so only the label shows that its role was rotated for the request.
-        return self.asked is not None and (self.asked.do, self.asked.at) == (request.do, request.at)
+        return self.operator_request is not None and (
+            self.operator_request.do,
+            self.operator_request.at,
+        ) == (request.do, request.at)
 
     def without_removed_services(self, services: Collection[str]) -> SecretVersion:
         """Return the version without its rollout records and quarantines for removed services.
@@ -693,7 +694,7 @@ class SecretVersion:
             return self
         records = {s: record for s, record in self.records.items() if s in services}
         quarantines = {}
-        for service_id, quarantine in self.asides.items():
+        for service_id, quarantine in self.quarantines.items():
             if not service_id or service_id in services:
                 quarantines[service_id] = quarantine
             elif (
@@ -702,7 +703,7 @@ class SecretVersion:
             ):
                 quarantines[service_id] = replace(quarantine, by=QuarantineCause.FAILURE)
         blocks = {s: block for s, block in self.blocks.items() if s in services}
-        return replace(self, records=records, asides=quarantines, blocks=blocks)
+        return replace(self, records=records, quarantines=quarantines, blocks=blocks)
 
     def without_removed_files(self, secret_ids: Collection[str]) -> SecretVersion:
         """Return the version without the extra files whose Docker secret is not in ``secret_ids``.
@@ -794,7 +795,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         same=labels.get(SAME_BYTES, ""),
         since=ContentOrigin.read(labels.get(CONTENT_ORIGIN, "")),
         replaces=read_replaced_versions(labels.get(REPLACES, "")),
-        asides=quarantines_in(marks) or _EMPTY_MAP,
+        quarantines=quarantines_in(marks) or _EMPTY_MAP,
         records=read_labels_with_prefix(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
         leased=Leased.read(labels),
         shape=labels.get(SHAPE, ""),
@@ -803,10 +804,10 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         blocks=read_labels_with_prefix(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
         deploys=_read_stale_deploys(marks),
         about=service_ids,
-        asked=_read_operator_request(labels, OPERATOR_REQUEST),
+        operator_request=_read_operator_request(labels, OPERATOR_REQUEST),
         requested=RotationRequest.read(labels[REQUESTED]) if REQUESTED in labels else None,
         rollback=_read_operator_request(labels, ROLLBACK),
-        end_asked=_read_operator_request(labels, REVOCATION_REQUESTED),
+        revocation_request=_read_operator_request(labels, REVOCATION_REQUESTED),
         failed=labels.get(FAILED, ""),
         file=labels.get(FILE, ""),
         parts=read_extra_files(labels) if FILE in labels else _EMPTY_MAP,

@@ -76,8 +76,8 @@ class UserLocation:
 
 def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
     """Return the label that records where a role creates users; empty unless a database role."""
-    if isinstance(role, RoleDocument) and role.user_place:
-        return {USER_LOCATION: role.user_place}
+    if isinstance(role, RoleDocument) and role.user_location:
+        return {USER_LOCATION: role.user_location}
     return {}
 
 

@@ -245,5 +245,7 @@ def _may_service_count_as_having_version(version: SecretVersion, service_id: str
     service's old and new tasks must then remain distinguishable.
     """
     record = version.open_rollout_record(service_id)
-    rolled_out = record is not None and not (record.back or version.id in record.baseline_ids)
+    rolled_out = record is not None and not (
+        record.is_rollback or version.id in record.baseline_ids
+    )
     return not (rolled_out or version.quarantine_for(service_id))

@@ -32,8 +32,8 @@ def with_finish_times_corrected(tasks: Sequence[Task]) -> list[Task]:
             # A task may outlive those of a `start-first` update that failed beside it.
             restarts = (other for other in later if other.has_spec_of(task))
             successor = next(restarts, later[0])
-            if task.created < successor.created < task.seen:
-                dated[task.id] = replace(task, seen=successor.created)
+            if task.created < successor.created < task.state_at:
+                dated[task.id] = replace(task, state_at=successor.created)
     return [dated.get(task.id, task) for task in tasks]
 
 
@@ -54,7 +54,7 @@ def with_completed_services_marked(
     }
     relevant = (task for task in tasks if task.service_id in latest)
     for task in sorted(
-        relevant, key=lambda task: (task.live and not task.is_stranded_on_lost_node, task.seen)
+        relevant, key=lambda task: (task.live and not task.is_stranded_on_lost_node, task.state_at)
     ):
         latest[task.service_id][task.slot_key] = task
     return [
@@ -90,7 +90,7 @@ def with_global_task_counts(
     """
     global_services = {s.id: s for s in services if s and s.kind == ServiceMode.GLOBAL}
     global_tasks = [task for task in tasks if task.service_id in global_services]
-    global_tasks.sort(key=lambda task: (task.desired_state in _WANTED_STATES, task.seen))
+    global_tasks.sort(key=lambda task: (task.desired_state in _WANTED_STATES, task.state_at))
     latest = {(task.service_id, task.node or task.id): task for task in global_tasks}
     count = Counter(
         service_id

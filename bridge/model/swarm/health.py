@@ -67,7 +67,7 @@ class FailureLoop:
     @property
     def recovered_at(self) -> float:
         """When the tasks count as up again, unless another one fails."""
-        return self.latest.seen + RECOVERY_PERIOD
+        return self.latest.state_at + RECOVERY_PERIOD
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, eq=False)
@@ -118,12 +118,12 @@ class Health:
     @property
     def last_failure_at(self) -> float:
         """When a task last failed; minus infinity if Swarm lists no failure."""
-        return max((task.seen for task in self.failures), default=-inf)
+        return max((task.state_at for task in self.failures), default=-inf)
 
     @property
     def recent_failures(self) -> list[Task]:
         """The tasks that have failed within ``RECENT_FAILURE_SECONDS``."""
-        return [task for task in self.failures if task.seen > self.now - RECENT_FAILURE_SECONDS]
+        return [task for task in self.failures if task.state_at > self.now - RECENT_FAILURE_SECONDS]
 
     @property
     def needs_repair(self) -> bool:
@@ -153,18 +153,20 @@ class Health:
                     continue
                 failures = slot.tasks_with_outcome(FAILURE_OUTCOMES, having=task.secret_ids)
                 is_restart = any(failed.created < task.created for failed in failures)
-                if task.seen <= steady_since or not is_restart:
+                if task.state_at <= steady_since or not is_restart:
                     up += 1
                     break
         return up
 
     def up_since(self, having: Collection[str] = ()) -> float:
         """Return since when a task with the secret ids ``having`` runs; infinity if none does."""
-        return min((t.seen for t in self.running if t.secret_ids.issuperset(having)), default=inf)
+        return min(
+            (t.state_at for t in self.running if t.secret_ids.issuperset(having)), default=inf
+        )
 
     def has_crashed(self, *, having: Collection[str] = (), after: float = -inf) -> bool:
         """Return whether a task with the secret ids ``having`` has crashed after a time."""
-        return any(t.seen > after and t.secret_ids.issuperset(having) for t in self.crashes)
+        return any(t.state_at > after and t.secret_ids.issuperset(having) for t in self.crashes)
 
     def blames_version(self, version_id: str, since: float) -> bool:
         """Return whether the service's crashes after ``since`` count against a version.
@@ -177,7 +179,7 @@ class Health:
         lacks_tasks = sum(version_id in t.secret_ids for t in self.running) < service.desired_tasks
         for slot in self.history.slots:
             crashes = slot.tasks_with_outcome(CRASH_OUTCOMES, after=since, having=[version_id])
-            if len(crashes) > 1 and self.now - crashes[-2].seen < RECENT_FAILURE_SECONDS:
+            if len(crashes) > 1 and self.now - crashes[-2].state_at < RECENT_FAILURE_SECONDS:
                 return True  # repeated crashes count even if a task is up just now
             # One crash counts if no task has replaced it. Not if no node accepts the replacement:
             # it would not be placed with another version either.
@@ -198,7 +200,7 @@ class Health:
         service_id = self.history.service.id
         if version.finished_rollout_to(service_id) or version.is_rolling_to(service_id):
             return self.crashes_after_rollout(version)
-        if version.identity.source.ending == InvalidatedBy.ROTATION:
+        if version.identity.source.invalidation == InvalidatedBy.ROTATION:
             return False  # the next generation would take the user of the rollback target (I4)
         # It was deployed with the version and has no rollout that could fail, so all tasks count.
         return self._crashes_since(0.0, version)
@@ -217,7 +219,7 @@ def health_from(history: TaskHistory, now: float) -> Health:
     service = history.service
     running = [t for slot in history.slots for t in slot.tasks if t.running and not t.lost]
     steady_since = now - history.seconds_to_count_as_staying_up
-    steady = [task for task in running if task.seen <= steady_since]
+    steady = [task for task in running if task.state_at <= steady_since]
     if all(_is_slot_quiet(slot, service, now) for slot in history.slots):
         return Health(history=history, now=now, running=running, steady=steady)  # as most are
 
@@ -284,9 +286,9 @@ def _failure_loop(history: TaskHistory, now: float) -> FailureLoop | None:
             loops.append(failures)
     if not loops:
         return None
-    latest = max((failures[-1] for failures in loops), key=attrgetter("seen"))
+    latest = max((failures[-1] for failures in loops), key=attrgetter("state_at"))
     # A loop lasts until its last failure but one is too old to count.
-    expires_at = max(failures[-2].seen for failures in loops) + RECENT_FAILURE_SECONDS
+    expires_at = max(failures[-2].state_at for failures in loops) + RECENT_FAILURE_SECONDS
     return FailureLoop(latest, expires_at)
 
 
@@ -295,7 +297,7 @@ def _repeated_failures(history: TaskHistory, now: float) -> Iterator[Task]:
         # Swarm keeps few tasks of a slot, so the earlier failure may be on another version.
         failures = slot.tasks_with_outcome(FAILURE_OUTCOMES, after=now - RECENT_FAILURE_SECONDS)
         if len(failures) > 1:
-            yield from (task for task in failures if task.seen > now - RECOVERY_PERIOD)
+            yield from (task for task in failures if task.state_at > now - RECOVERY_PERIOD)
 
 
 def _has_latest_attempt_failed(slot: Slot, service: Service) -> bool:
@@ -316,7 +318,9 @@ def _is_between_attempts(history: TaskHistory, failing: Sequence[Slot], now: flo
     for slot in history.slots:
         for task in slot.tasks:
             is_starting = task.state == "starting" and not task.should_stop
-            has_begun = task.running or (is_starting and now - task.seen >= _JUST_STARTED_SECONDS)
+            has_begun = task.running or (
+                is_starting and now - task.state_at >= _JUST_STARTED_SECONDS
+            )
             if has_begun and history.service.secret_ids <= task.secret_ids and not task.lost:
                 trying.append(slot)
                 break
@@ -357,10 +361,10 @@ def _has_unrecovered_crash(slot: Slot, steady_after: float) -> bool:
     if not crashes:
         return False
     for task, outcome in zip(slot.tasks, slot.outcomes, strict=True):
-        if outcome == TaskOutcome.COMPLETED and task.seen > crashes[-1].seen:
+        if outcome == TaskOutcome.COMPLETED and task.state_at > crashes[-1].state_at:
             return False
         has_run = outcome in (TaskOutcome.REPLACED, TaskOutcome.LOST)
-        life = task.seen - max(task.created, crashes[-1].seen)
+        life = task.state_at - max(task.created, crashes[-1].state_at)
         if task.state == "running" or (has_run and life > steady_after):
             return False
     return True
@@ -412,7 +416,7 @@ def _tasks_that_may_hide_crashes(history: TaskHistory, now: float) -> Iterator[T
         # is a fresh crash shortly after the oldest listed task, unless that is the slot's first.
         begins_at = known.tasks[0].created
         crashes = known.tasks_with_outcome(CRASH_OUTCOMES, after=now - RECOVERY_PERIOD)
-        has_early_crash = any(task.seen - begins_at < RECOVERY_PERIOD for task in crashes)
+        has_early_crash = any(task.state_at - begins_at < RECOVERY_PERIOD for task in crashes)
         if not is_explained or (has_early_crash and begins_at > service.created + CREATED_WITHIN):
             yield from young
 

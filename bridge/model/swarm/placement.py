@@ -49,7 +49,7 @@ def why_unschedulable(
     Args:
         nodes: All nodes of the swarm; empty if any node is unknown.
     """
-    if not service.desired_tasks or service.torn:
+    if not service.desired_tasks or service.is_inconsistent:
         return None
     live = [task for task in tasks if task.live and not task.lost]
     if service.runs_to_completion and not live:
@@ -94,7 +94,7 @@ def _unschedulable_per_scheduler(
     longer applies.
     """
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
-    latest = max(refused, key=lambda task: (task.created, task.seen), default=None)
+    latest = max(refused, key=lambda task: (task.created, task.state_at), default=None)
     if latest is None or _is_scheduler_error_refuted(latest.error, service, nodes):
         return None
     # The scheduler stops retrying once the service is written again, even by a deploy that changes

@@ -59,7 +59,7 @@ def kind_unknown_until(service: Service, swarm: SwarmView, *, is_leaving: bool =
         return 0.0
 
     running = (t for t in tasks if t.running and not t.lost and service.secret_ids <= t.secret_ids)
-    up_since = min((task.seen for task in running), default=inf)
+    up_since = min((task.state_at for task in running), default=inf)
     # An old task may live on open connections, so another slot's exits restart the ten minutes.
     return max(up_since, exited_at) + RECENT_FAILURE_SECONDS
 
@@ -87,7 +87,7 @@ def _has_rollout_only_repeated_an_exit(history: TaskHistory, swarm: SwarmView) -
     """
     service = history.service
     record = swarm.latest_rollout_record(service)
-    if record is None or record.done or record.back or not record.unhealthy:
+    if record is None or record.done or record.is_rollback or not record.unhealthy:
         return False
     for slot in history.slots:
         runs = slot.runs(service.restart_delay)
@@ -122,15 +122,15 @@ def _last_repeated_exit_at(slot: Slot, service: Service, needed: int) -> float:
     exited_at, latest_exit_at, in_a_row = 0.0, 0.0, 0
     for position, task in enumerate(slot.tasks):
         successors = slot.tasks[position + 1 :]
-        ended_at = successors[0].created if successors else task.seen
+        ended_at = successors[0].created if successors else task.state_at
         life = runs.get(task.id, ended_at - task.created - service.restart_delay)
         if life >= RECENT_FAILURE_SECONDS:
             exited_at, in_a_row = 0.0, 0
         elif task.id in runs and service.secret_ids <= task.secret_ids:
             in_a_row += 1
-            latest_exit_at = task.seen
+            latest_exit_at = task.state_at
             if in_a_row > 1:
-                exited_at = task.seen
+                exited_at = task.state_at
         elif slot.outcomes[position] in EXIT_OUTCOMES:
             in_a_row = 0
     return latest_exit_at if in_a_row >= needed else exited_at

@@ -79,14 +79,17 @@ def _was_lost_in_reboot(
         neighbours: All tasks of the same node.
     """
     # ``seen`` is by the node's clock, which may be wrong, and a reconnect moves ``written`` on.
-    ended_at = min(task.seen, task.written)
+    ended_at = min(task.state_at, task.written)
     if successor := successors.get(task.id):
         is_restart = successor.secret_ids == task.secret_ids  # an update may overlap with it too
         if is_restart and successor.created + _REPLACED_BEFORE < ended_at:
             return True
         ended_at = max(ended_at, successor.created)
 
-    if any(other.running and other.seen < task.seen - _LOSS_NOTICED_WITHIN for other in neighbours):
+    if any(
+        other.running and other.state_at < task.state_at - _LOSS_NOTICED_WITHIN
+        for other in neighbours
+    ):
         return False
     return any(
         _shows_that_node_reconnected(other, task, ended_at)
@@ -105,7 +108,9 @@ def _shows_that_node_reconnected(other: Task, task: Task, ended_at: float) -> bo
     if other.live or other.written < task.created:
         return False
     # Both delays span the same two clocks, so their difference does not depend on either.
-    was_rewritten = (other.written - other.seen) - (task.written - task.seen) > _LOSS_NOTICED_WITHIN
+    was_rewritten = (other.written - other.state_at) - (
+        task.written - task.state_at
+    ) > _LOSS_NOTICED_WITHIN
     return was_rewritten and abs(other.written - ended_at) < _REPORTED_WITHIN
 
 
@@ -123,5 +128,5 @@ def _exited_with_255_at_same_time(other: Task, task: Task) -> bool:
         tolerance = _STOPPED_WITHIN  # an update was stopping it, so it has no error
     else:
         return False
-    lifetime = min(other.seen, other.written) - other.created
-    return abs(other.seen - task.seen) <= tolerance and lifetime >= _LONGER_THAN_CRASH_LOOP
+    lifetime = min(other.state_at, other.written) - other.created
+    return abs(other.state_at - task.state_at) <= tolerance and lifetime >= _LONGER_THAN_CRASH_LOOP

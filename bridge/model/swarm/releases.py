@@ -141,4 +141,4 @@ def _when_task_counts_as_stable(
     seconds = history.service.monitor + _BEYOND_MONITOR
     if sum(outcome in FAILURE_OUTCOMES for outcome in outcomes) > 1:
         seconds = max(seconds, history.seconds_to_count_as_staying_up)
-    return task.seen + seconds
+    return task.state_at + seconds

@@ -155,7 +155,7 @@ class Service:
         delay: Seconds that the engine waits between two tasks (``UpdateConfig.Delay``).
         stops_first: Whether an update stops each task before it starts the next.
         template: Fingerprint of the TaskTemplate, see ``fingerprint``.
-        frame: The template hash: a fingerprint of the TaskTemplate without its secrets, see
+        template_hash: The template hash: a fingerprint of the TaskTemplate without its secrets, see
             ``TemplateHashes``.
         forced_template_hash: That hash with the counter of ``--force``, as releases up to 0.6.0
             store it.
@@ -164,11 +164,11 @@ class Service:
         woken: The value of the label that the bridge changes to resume a hung update (``WOKEN``);
             empty if the bridge never wrote that label.
         written: When the swarm leader last wrote the service, by the leader's clock; 0 if unknown.
-        torn: Whether the read is inconsistent: the service changed while the swarm was read, so its
-            tasks prove nothing.
+        is_inconsistent: Whether the read is inconsistent: the service changed while the swarm was
+            read, so its tasks prove nothing.
         setup: Fingerprint of its mode, ports and update settings, see ``service_settings_hash``.
         stack: The name of the stack that deployed it; empty if none did.
-        asks: The values of the labels by which it requests secrets, by secret name.
+        secret_requests: The values of the labels by which it requests secrets, by secret name.
         may_complete: Whether it may be a job: Swarm restarts its tasks only ``on-failure``, and
             neither a health check nor a published port marks it as a server.
         completed: Whether all its tasks have exited with 0. That is true of a finished migration,
@@ -216,13 +216,13 @@ class Service:
     monitor: float = 5.0
     delay: float = 0.0
     template: str = ""
-    frame: str = ""
+    template_hash: str = ""
     woken: str = ""
     written: float = 0.0
-    torn: bool = False
+    is_inconsistent: bool = False
     setup: str = ""
     stack: str = ""
-    asks: Mapping[str, str] = field(default_factory=dict)
+    secret_requests: Mapping[str, str] = field(default_factory=dict)
     may_complete: bool = False
     completed: bool = False
     restart_delay: float = 5.0
@@ -256,7 +256,12 @@ class Service:
 
         ``stored`` is a hash of the TaskTemplate without its secrets. An empty hash always matches.
         """
-        return stored in ("", self.frame, self.forced_template_hash, *self.other_template_hashes)
+        return stored in (
+            "",
+            self.template_hash,
+            self.forced_template_hash,
+            *self.other_template_hashes,
+        )
 
     @cached_property
     def secret_ids(self) -> frozenset[str]:
@@ -428,7 +433,7 @@ class Task:
         error: The engine's error: why the task stopped or does not start.
         node: The id of its node; empty until it is scheduled.
         lost: Whether that node is down or removed.
-        seen: When it reached its state, seconds since the epoch: see
+        state_at: When it reached its state, seconds since the epoch: see
             ``with_finish_times_corrected``.
         written: When the swarm leader last wrote its actual or desired state, by the leader's
             clock; 0 if unknown.
@@ -450,7 +455,7 @@ class Task:
     error: str = ""
     node: str = ""
     lost: bool = False
-    seen: float = 0.0
+    state_at: float = 0.0
     written: float = 0.0
     container: str = ""
     slot: int = 0

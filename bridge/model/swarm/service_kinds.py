@@ -30,7 +30,7 @@ def kind_of(service: Service, view: SwarmView, rollout: Rollout) -> ServiceKind:
 
 def _was_healthy_before_open_rollout(service: Service, view: SwarmView) -> bool:
     record = view.latest_rollout_record(service)
-    if record is None or record.done or record.back or record.untried or record.unhealthy:
+    if record is None or record.done or record.is_rollback or record.untried or record.unhealthy:
         return False
     return not any(task.failed for task in view.tasks_by_service.get(service.id, ()))
 

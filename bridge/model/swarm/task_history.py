@@ -112,9 +112,9 @@ class Slot:
             return []  # no task has ended
         matching = []
         for task, outcome in zip(self.tasks, self.outcomes, strict=True):
-            if outcome in outcomes and task.seen > after and task.secret_ids.issuperset(having):
+            if outcome in outcomes and task.state_at > after and task.secret_ids.issuperset(having):
                 matching.append(task)
-        return sorted(matching, key=attrgetter("seen"))
+        return sorted(matching, key=attrgetter("state_at"))
 
     def since_last_gap(self) -> Slot:
         """Return the slot without the tasks whose successors Swarm may have forgotten.
@@ -124,7 +124,7 @@ class Slot:
         """
         tasks = self.tasks
         ended = (position for position, task in enumerate(tasks) if not task.live)
-        start = min(ended, key=lambda position: tasks[position].seen, default=len(tasks) - 1)
+        start = min(ended, key=lambda position: tasks[position].state_at, default=len(tasks) - 1)
         while start and _was_created_in_place_of(tasks[start], tasks[start - 1]):
             start -= 1
         return Slot(tasks[start:], self.outcomes[start:]) if start else self
@@ -176,7 +176,7 @@ def _tasks_of_reverted_update(task: Task, later: Sequence[Task]) -> Sequence[Tas
     ``task`` had exited.
     """
     # A node's clock may be ahead, and a node that reconnects rewrites its ended tasks.
-    exited_at = min(task.seen, task.written)
+    exited_at = min(task.state_at, task.written)
     for position, other in enumerate(later):
         if other.has_spec_of(task):
             return later[:position]
@@ -195,7 +195,7 @@ def _estimate_run_duration(
     update creates has no such delay, and waits only for the previous task to stop.
     """
     # ``written`` alone would not date the exit: a node that reconnects rewrites its ended tasks.
-    exited_at = min(task.written, after.created if after else task.seen)
+    exited_at = min(task.written, after.created if after else task.state_at)
     lifetime = exited_at - task.created
     if before is not None and outcome_of(before) in (None, TaskOutcome.REPLACED):
         if task.created < before.written < exited_at:
@@ -263,7 +263,7 @@ class TaskHistory:
         if not any(task.is_starting for task in reported):
             return False
         finished = (task for task in reported if not task.live)
-        latest = max(finished, key=attrgetter("seen"), default=None)
+        latest = max(finished, key=attrgetter("state_at"), default=None)
         return latest is None or outcome_of(latest) in {TaskOutcome.LOST, TaskOutcome.REPLACED}
 
     def is_replacing_lost_tasks(self, since: float) -> bool:

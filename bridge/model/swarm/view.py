@@ -92,7 +92,7 @@ class SwarmView:
         tasks: All tasks that the engine still lists, including finished ones.
         has_state: Whether the state config exists and can be read.
         verdicts: Refused content, by secret name, from the state config.
-        wishes: Operators' requests, by secret name, from the state config.
+        operator_requests: Operators' requests, by secret name, from the state config.
         pauses: Pauses by secret name, from the state config. The empty name is the global pause.
         resumed: The records of who lifted former pauses, keyed like ``pauses``.
         approvals: Approvals by secret name, from the state config.
@@ -125,7 +125,7 @@ class SwarmView:
     tasks: tuple[Task, ...]
     has_state: bool = True
     verdicts: Mapping[str, ContentVerdict] = field(default_factory=dict)
-    wishes: Mapping[str, OperatorRequest] = field(default_factory=dict)
+    operator_requests: Mapping[str, OperatorRequest] = field(default_factory=dict)
     pauses: Mapping[str, Pause] = field(default_factory=dict)
     resumed: Mapping[str, Pause] = field(default_factory=dict)
     approvals: Mapping[str, Approval] = field(default_factory=dict)
@@ -157,7 +157,7 @@ class SwarmView:
     @cached_property
     def is_inconsistent(self) -> bool:
         """Whether the read is inconsistent, because a service changed during it."""
-        return any(service.torn for service in self.services)
+        return any(service.is_inconsistent for service in self.services)
 
     @property
     def may_miss_references(self) -> bool:
@@ -227,7 +227,7 @@ class SwarmView:
         if not version.quarantined:
             return None
         gone = self.removed_service_ids(version)
-        failures = version.quarantines(QuarantineCause.FAILURE)
+        failures = version.quarantine_messages(QuarantineCause.FAILURE)
         return next((why for service_id, why in failures.items() if service_id in gone), None)
 
     def pending_request(self, do: RequestCommand, name: str) -> OperatorRequest | None:
@@ -235,7 +235,7 @@ class SwarmView:
 
         A request that the bridge has refused does not count.
         """
-        request = self.wishes.get(name)
+        request = self.operator_requests.get(name)
         return request if request and request.do == do and not request.refused else None
 
     def ids_being_adopted(self, name: str) -> frozenset[str]:
@@ -418,7 +418,7 @@ class SwarmView:
         for service_id in filter(version.is_rolling_to, version.records):
             service = self.service_by_id.get(service_id)
             block = version.blocked_rollout_to(service_id)
-            stays_blocked = block is not None and not block.back
+            stays_blocked = block is not None and not block.is_rollback
             if not (stays_blocked or (service and self.why_unschedulable(service))):
                 return True
         return False
@@ -650,8 +650,10 @@ class SwarmView:
         ids = self.used_secret_ids | self.rollback_target_ids
         identities = {self._vault_version_kept_in_use(v) for v in self.versions if v.id in ids}
         for newest, *older in self._versions_by_name.values():
-            if newest.asides:  # quarantined, so services are about to roll back
-                identities.update([version.identity for version in older if not version.asides][:1])
+            if newest.quarantines:  # quarantined, so services are about to roll back
+                identities.update(
+                    [version.identity for version in older if not version.quarantines][:1]
+                )
         return frozenset(identities)
 
     def _vault_version_kept_in_use(self, version: SecretVersion) -> Identity:

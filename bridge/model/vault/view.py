@@ -77,7 +77,7 @@ class VaultView:
         again: When the next read is due, seconds since the epoch; None if none is scheduled.
         generations: Leases and custody tokens by the id of the generation's Docker secret.
         inferred: Whether this view was derived from the swarm, without querying Vault.
-        asked: When each of ``paths`` was queried, if that was before ``as_of``.
+        query_times: When each of ``paths`` was queried, if that was before ``as_of``.
         unmet: In an inferred view: why a requested secret does not exist, as far as the leader has
             published that.
         unusable: In an inferred view: why a secret's current version cannot be used, by secret
@@ -96,7 +96,7 @@ class VaultView:
     again: float | None = None
     generations: Mapping[str, GenerationView] = field(default_factory=dict)
     inferred: bool = False
-    asked: Mapping[Source, float] = field(default_factory=dict)
+    query_times: Mapping[Source, float] = field(default_factory=dict)
     unmet: VaultErrors = field(default_factory=dict)
     unusable: VaultErrors = field(default_factory=dict)
     triggered: str = ""
@@ -126,7 +126,7 @@ class VaultView:
 
     def queried_at(self, source: Source) -> float:
         """Return when a path or role was queried, seconds since the epoch."""
-        return self.asked.get(source, self.as_of)
+        return self.query_times.get(source, self.as_of)
 
     @property
     def unreachable_message(self) -> str:

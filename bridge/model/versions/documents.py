@@ -99,12 +99,12 @@ class RoleDocument:
     Attributes:
         default_ttl: A lease's lifetime when it is issued, and after each renewal.
         max_ttl: A lease's maximum lifetime, including all renewals.
-        user_place: For a database role: its ``UserLocation``, as in the label; otherwise empty.
+        user_location: For a database role: its ``UserLocation``, as in the label; otherwise empty.
     """
 
     default_ttl: float
     max_ttl: float
-    user_place: str = field(default="", kw_only=True)
+    user_location: str = field(default="", kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +172,7 @@ class Life:
 
     Attributes:
         started: When it was issued.
-        ends: When it expires unless it is renewed.
+        expires_at: When it expires unless it is renewed.
         granted: The TTL in seconds that it got when it was issued or last renewed.
         renewed: Whether it was ever renewed.
         period: For a periodic token: the TTL in seconds that each renewal grants; otherwise 0.
@@ -185,7 +185,7 @@ class Life:
     """
 
     started: float
-    ends: float
+    expires_at: float
     granted: float
     renewed: bool
     period: float = 0.0
@@ -197,7 +197,7 @@ class Life:
 
     def shifted(self, by: float) -> Life:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
-        return replace(self, started=self.started + by, ends=self.ends + by)
+        return replace(self, started=self.started + by, expires_at=self.expires_at + by)
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,13 +206,14 @@ class Unknown:
 
     Attributes:
         foreign: Whether somebody else owns it, in which case it is never touched.
-        ends: A lease's expiry as of the last answer, unless it is renewed; 0 if there was none.
+        expires_at: A lease's expiry as of the last answer, unless it is renewed; 0 if there was
+            none.
     """
 
     reason: Reason
     message: str
     foreign: bool = False
-    ends: float = 0.0
+    expires_at: float = 0.0
 
     @property
     def is_vault_unavailable(self) -> bool:
@@ -226,9 +227,9 @@ class CredentialState:
 
     Attributes:
         life: Its lifetime if it is known to be valid; otherwise None.
-        hard_end: The maximum expiry, which nothing can postpone, in seconds since the epoch; None
+        max_expiry: The maximum expiry, which nothing can postpone, in seconds since the epoch; None
             for never.
-        over: Whether it has expired, or Vault has revoked or rotated it.
+        is_invalid: Whether it has expired, or Vault has revoked or rotated it.
         unknown: Why its state is unknown; None if it is known.
         outdated: Why it must be replaced now although it is valid; otherwise empty.
         final: Why a replacement would expire no later than this credential; otherwise empty.
@@ -238,8 +239,8 @@ class CredentialState:
     """
 
     life: Life | None
-    hard_end: float | None = None
-    over: bool = False
+    max_expiry: float | None = None
+    is_invalid: bool = False
     unknown: Unknown | None = None
     outdated: str = field(default="", kw_only=True)
     final: str = field(default="", kw_only=True)

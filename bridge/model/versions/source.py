@@ -1,8 +1,8 @@
 """The sources of a secret's content, and the identity of each version.
 
-Each kind of source has a folder in ``bridge.sources``. Its source type (``Kind.noun``) is a frozen
-dataclass that derives from ``Source``. It gives decisions the facts that they need about the kind,
-and makes no request to Vault. There are two families:
+Each kind of source has a folder in ``bridge.sources``. Its source type (``Kind.source_type``) is a
+frozen dataclass that derives from ``Source``. It gives decisions the facts that they need about the
+kind, and makes no request to Vault. There are two families:
 
 - A *versioned* source: Vault keeps versions, and each becomes a Docker secret (KV v2).
 - A *leased* source: its versions are *generations* of a credential, each issued at the bridge's
@@ -68,7 +68,7 @@ class StoredVersion(Protocol):
     @property
     def identity(self) -> Identity: ...  # noqa: D102
     @property
-    def outlived(self) -> bool: ...  # noqa: D102
+    def is_lost_in_restore(self) -> bool: ...  # noqa: D102
     @property
     def leased(self) -> StoredLease | None: ...  # noqa: D102
 
@@ -117,12 +117,12 @@ class Source(ABC):
         _KINDS.append(cls)
 
     def __str__(self) -> str:
-        path = f"{self.mount}/{self.place}"
+        path = f"{self.mount}/{self.vault_path}"
         return f"{path} (namespace {self.namespace})" if self.namespace else path
 
     @property
     @abstractmethod
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The source's path below the mount, for messages, as Vault's own commands write it.
 
         For a source that issues leases, this is the API path that issues a credential.
@@ -175,26 +175,26 @@ class Source(ABC):
         return None
 
     def inferred(
-        self, mirrors: Sequence[StoredVersion], refused: Identity | None
+        self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Reconstruct the source's metadata from the swarm's versions, without reading Vault.
 
         The result is what Vault would return if nothing has changed since they were mirrored.
 
         Args:
-            mirrors: The versions of one secret, newest first.
+            mirrored: The versions of one secret, newest first.
             refused: A version that has no Docker secret because its content was refused.
 
         Returns:
             None if the swarm has no information.
         """
-        del mirrors, refused
+        del mirrored, refused
         return None
 
     # --- the credential behind a version ----------------------------------------------------------
 
     @property
-    def ending(self) -> InvalidatedBy:
+    def invalidation(self) -> InvalidatedBy:
         """How its credentials become invalid: by the end of a lease, a rotation or an expiry."""
         if self.has_fixed_expiry:
             return InvalidatedBy.EXPIRY
@@ -203,7 +203,7 @@ class Source(ABC):
     @property
     def is_issued_once(self) -> bool:
         """Whether Vault returns a credential's value only when issuing it, and never again."""
-        return self.leased and self.ending != InvalidatedBy.ROTATION
+        return self.leased and self.invalidation != InvalidatedBy.ROTATION
 
     @property
     def revokes(self) -> bool:
@@ -241,17 +241,18 @@ class Source(ABC):
 
     def state_of(
         self,
-        mirror: StoredVersion,
+        version: StoredVersion,
         document: Document | Unreadable | None,
         started: float,
         *,
-        looked: bool,
+        is_document_fresh: bool,
     ) -> CredentialState:
         """Return the state of a credential that has no lease.
 
         Args:
             started: When it was issued, seconds since the epoch by this machine's clock.
-            looked: Whether ``document`` was read after the version ``mirror`` was created.
+            is_document_fresh: Whether ``document`` was read after the version ``version`` was
+                created.
         """
         raise NotImplementedError
 
@@ -272,7 +273,7 @@ class Source(ABC):
         return f"the lease of {docker_name} was revoked in Vault, or expired"
 
     @property
-    def ui_place(self) -> tuple[str, str]:
+    def ui_page(self) -> tuple[str, str]:
         """The source's page in Vault's web UI: the path below the mount's page, and the query.
 
         The path is not percent-encoded, and is empty if there is no such page.

@@ -65,14 +65,14 @@ class SwarmObservation:
 
     Attributes:
         down: Ids of the nodes that are down.
-        known: Ids of all nodes; None if not all are known.
+        node_ids: Ids of all nodes; None if not all are known.
         indexes: The version index of each service and Docker secret, by its id.
         rollout: The rules that configure the kinds of services.
     """
 
     view: SwarmView
     down: frozenset[str]
-    known: frozenset[str] | None
+    node_ids: frozenset[str] | None
     indexes: Mapping[str, int]
     rollout: Rollout = field(default_factory=Rollout, kw_only=True)
 
@@ -179,7 +179,7 @@ class SwarmCache:
         with self._lock:
             self._listening = False
 
-    def heard(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         """Invalidate the object that an event names."""
         with self._lock:
             self._outdated.invalidate_from_event(event, self._instance)
@@ -357,7 +357,7 @@ def recently_rotated_services(view: SwarmView, instance: str) -> frozenset[str]:
 
 def is_service_in_steady_state(service: Service, tasks: Iterable[Task]) -> bool:
     """Return whether the engine has nothing more to do for a service, as far as its tasks show."""
-    if service.torn or service.update in UPDATE_IN_PROGRESS:
+    if service.is_inconsistent or service.update in UPDATE_IN_PROGRESS:
         # It changed during the read, or is being updated.
         return False
     if service.update_would_rerun:

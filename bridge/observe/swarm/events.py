@@ -86,7 +86,7 @@ class EventListener:
                 if not opened:
                     self._cache.opened()
                 if event:  # the first event is empty
-                    self._cache.heard(event)
+                    self._cache.on_event(event)
                 opened, self._logged_error_type = True, None
                 if self._finished.is_set():
                     break

@@ -248,7 +248,7 @@ def _refresh_services(
         after.update(map(_id_and_index, swarm.services(batch)))
     if after.keys() != set(ids) or _has_any_version_index_decreased(after, observation.indexes):
         return None
-    tasks = [_parse_task(raw, observation.down, observation.known) for raw in raw_tasks]
+    tasks = [_parse_task(raw, observation.down, observation.node_ids) for raw in raw_tasks]
     judged = _tasks_possibly_lost_in_reboot(observation.view, ids)
     if any(may_be_lost_in_reboot(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
@@ -372,7 +372,7 @@ def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
     return {
         "has_state": labels is not None,
         "verdicts": read_labels_with_prefix(state, REFUSED, ContentVerdict.read),
-        "wishes": read_operator_requests(state),
+        "operator_requests": read_operator_requests(state),
         "pauses": read_pauses(state),
         "resumed": read_pauses(state, RESUMED),
         "approvals": read_approvals(state),
@@ -495,7 +495,11 @@ def _parse_secret_references(spec: Json) -> Iterable[Reference]:
 
 def _mark_if_changed_during_read(service: Service, after: Mapping[str, int]) -> Service:
     """Mark a service that has changed since it was listed; ``after`` has the later indexes."""
-    return service if after.get(service.id) == service.index else replace(service, torn=True)
+    return (
+        service
+        if after.get(service.id) == service.index
+        else replace(service, is_inconsistent=True)
+    )
 
 
 def _parse_service(raw: Json) -> Service | None:
@@ -532,14 +536,14 @@ def _parse_service(raw: Json) -> Service | None:
         monitor=_nanoseconds_to_seconds(config.get("Monitor") or 0) or _DEFAULT_MONITOR,
         delay=_nanoseconds_to_seconds(config.get("Delay") or 0),
         template=fingerprint(spec),
-        frame=hashes.unforced,
+        template_hash=hashes.unforced,
         forced_template_hash=hashes.forced,
         other_template_hashes=other_hashes,
         woken=labels.get(WOKEN, ""),
         written=_parse_epoch_seconds(raw.get("UpdatedAt")),
         setup=intern(service_settings_hash(spec)),
         stack=labels.get(STACK_LABEL, ""),
-        asks=secret_request_labels(labels),
+        secret_requests=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _has_health_check_or_published_port(spec),
         restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
         # For a job, Swarm takes the condition `any` as on-failure.
@@ -651,7 +655,7 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
         error=_masked_engine_message(status.get("Err")),
         node=node,
         lost=bool(node) and (node in down or gone),
-        seen=_parse_epoch_seconds(status.get("Timestamp")),
+        state_at=_parse_epoch_seconds(status.get("Timestamp")),
         written=_parse_epoch_seconds(raw.get("UpdatedAt")),
         container=_interned_string(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),

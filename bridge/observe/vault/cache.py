@@ -189,7 +189,9 @@ class VaultAnswers:
                 # A merge reuses the keys' hashes, which are slow to compute.
                 paths={**self._followed, **answers},
                 again=retry_at,
-                asked={} if down else {source: at + ahead for source, at in self._sent_at.items()},
+                query_times={}
+                if down
+                else {source: at + ahead for source, at in self._sent_at.items()},
             )
             self._cached_view = (ahead, retry_at), view
         return self._cached_view[1]

@@ -94,7 +94,7 @@ class LeaseLookups:
                 continue
             for task in swarm.history_of(service).tasks_with_outcome(FAILURE_OUTCOMES):
                 for secret_id in task.secret_ids & self._views.keys():
-                    if self._views[secret_id].as_of < task.seen <= now:
+                    if self._views[secret_id].as_of < task.state_at <= now:
                         outdated.add(secret_id)
         return outdated
 
@@ -145,7 +145,7 @@ class LeaseLookups:
         times: list[float] = []
         for secret_id, view in self._views.items():
             if isinstance(view.lease, Life):
-                self._expiries[secret_id] = view.lease.ends
+                self._expiries[secret_id] = view.lease.expires_at
             elif isinstance(view.lease, Unknown) and self._expiries.get(secret_id, 0.0) > now:
                 times.append(
                     now + max(MIN_PAUSE_BETWEEN_ROUNDS, (self._expiries[secret_id] - now) / 4)
@@ -159,7 +159,9 @@ class LeaseLookups:
         """Return the view with the lease's last known expiry, if Vault gave no answer for it."""
         if not isinstance(view.lease, Unknown):
             return view
-        return replace(view, lease=replace(view.lease, ends=self._expiries.get(secret_id, 0.0)))
+        return replace(
+            view, lease=replace(view.lease, expires_at=self._expiries.get(secret_id, 0.0))
+        )
 
     def _is_own_tracked_generation(self, version: SecretVersion) -> bool:
         leased = version.leased

@@ -79,7 +79,7 @@ class PollLoad:
         sources = [unit.sources[0] for unit in units]
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
-        extra += sum(s.leased and s.ending != InvalidatedBy.ROTATION for s in sources)
+        extra += sum(s.leased and s.invalidation != InvalidatedBy.ROTATION for s in sources)
         roles = sum(not has_kv_sources(unit) for unit in units) - urgent
         pairs = sum(not is_polled_slower_when_idle(unit) for unit in units) - urgent
         return cls(len(units), urgent, extra, lists, lookups, roles=roles, pairs=pairs)

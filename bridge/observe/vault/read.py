@@ -45,7 +45,7 @@ def read_vault_view(vault: Vault, units: ReadUnits, now: float) -> VaultView:
     pending = deque(units.units_at(now))
     while pending and not answers.down:
         unit = pending.popleft()
-        unit_answers = read_unit(vault, unit, patient=answers.may_retry_at_once)
+        unit_answers = read_unit(vault, unit, with_retries=answers.may_retry_at_once)
         if isinstance(unit_answers, UnbatchedReason):
             units.mark_unlistable(unit, unit_answers, now)
             unread = {source for other in (unit, *pending) for source in other}
@@ -68,18 +68,18 @@ def is_vault_up_judging_by_answers(
 
 
 def read_unit(
-    vault: Vault, unit: ReadUnit, *, patient: bool
+    vault: Vault, unit: ReadUnit, *, with_retries: bool
 ) -> Mapping[Source, Document | Unreadable] | UnbatchedReason:
     """Return the answer for each source of a unit, or why they cannot be read together.
 
     Args:
-        patient: Whether to retry after transient errors.
+        with_retries: Whether to retry after transient errors.
     """
     first, *_ = unit
     if unit.folder is None:
-        return {first: _read_source(vault, first, retry=patient)}
+        return {first: _read_source(vault, first, retry=with_retries)}
     try:
-        listed = kind_of(first).look_together(vault, unit, patient=patient)
+        listed = kind_of(first).read_metadata_together(vault, unit, with_retries=with_retries)
     except (VaultUnreachable, LoginRefused):
         # Read one source alone. If that fails too, Vault is unavailable, not only the list.
         answer = _read_source(vault, first, retry=False)
@@ -92,13 +92,13 @@ def read_unit(
     for source in unit:
         # A source that the list omits or garbles is read alone: only the path's own answer proves
         # that it is missing (I9), or shows what is wrong (I8).
-        answers[source] = listed.get(source) or _read_source(vault, source, retry=patient)
+        answers[source] = listed.get(source) or _read_source(vault, source, retry=with_retries)
     return answers
 
 
 def _read_source(vault: Vault, source: Source, *, retry: bool) -> Document | Unreadable:
     try:
-        return kind_of(source).look(vault, source, patient=retry)
+        return kind_of(source).read_metadata(vault, source, with_retries=retry)
     except VaultUnreachable as error:
         return Unreadable(
             Reason.VAULT_UNREACHABLE,
@@ -133,7 +133,7 @@ def look_up_generation(
     if leased is None:
         raise AssertionError("only generations are looked at")
     source = version.identity.source
-    expires = source.ending == InvalidatedBy.EXPIRY
+    expires = source.invalidation == InvalidatedBy.EXPIRY
     if version.lease_role is None and not expires:
         message = f"the lease that {version.docker_name} names is not one of {leased.role}"
         foreign = Unknown(Reason.FOREIGN_LEASE, message, foreign=True)
@@ -174,7 +174,7 @@ def _look_up_certificate(
     if expiry <= now or kind_of(source).is_revoked(vault, source, leased):
         return Gone()
     life = Life(
-        started=started, ends=expiry, granted=expiry - started, renewed=False, renewable=False
+        started=started, expires_at=expiry, granted=expiry - started, renewed=False, renewable=False
     )
     is_polled = isinstance(polled, IssuerDocument) and polled.issuer == leased.issuer
     if is_polled or leased.retiring:
@@ -212,7 +212,11 @@ def parse_lifetime(raw: Json, now: float) -> Life:
     ttl = float(raw["ttl"])
     if not raw.get("expire_time"):  # such as a root token, which has no issue_time either
         return Life(
-            started=now, ends=now + _FOR_EVER, granted=_FOR_EVER, renewed=True, period=_FOR_EVER
+            started=now,
+            expires_at=now + _FOR_EVER,
+            granted=_FOR_EVER,
+            renewed=True,
+            period=_FOR_EVER,
         )
     issued, revoke_error = parse_nanoseconds(raw["issue_time"]), str(raw.get("revoke_error") or "")
     expiry = parse_nanoseconds(raw["expire_time"])
@@ -220,7 +224,7 @@ def parse_lifetime(raw: Json, now: float) -> Life:
     granted_at = parse_nanoseconds(renewal) if renewal else issued
     return Life(
         started=now + ttl - (expiry - issued) / _NANO,
-        ends=now + ttl,
+        expires_at=now + ttl,
         granted=(expiry - granted_at) / _NANO,
         renewed=bool(renewal),
         period=float(raw.get("period") or 0),

@@ -31,7 +31,7 @@ NO_VERSIONS = KvDocument("", 0, {})
 def read_kv_version_metadata(vault: Vault, path: Source) -> KvDocument:
     """Read a path's metadata once; a missing path has no versions. Raises ``VaultError``."""
     try:
-        return parse_kv_metadata(vault.kv.metadata(path, patient=False))
+        return parse_kv_metadata(vault.kv.metadata(path, with_retries=False))
     except VaultRefused as error:
         if error.reason != Reason.PATH_MISSING:
             raise

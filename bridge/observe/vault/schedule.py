@@ -235,7 +235,7 @@ def has_kv_sources(unit: ReadUnit) -> bool:
 
 def is_polled_slower_when_idle(unit: ReadUnit) -> bool:
     """Return whether ``at_rest`` slows a unit. Only its poll shows a static role's rotation."""
-    return has_kv_sources(unit) or unit.sources[0].ending != InvalidatedBy.ROTATION
+    return has_kv_sources(unit) or unit.sources[0].invalidation != InvalidatedBy.ROTATION
 
 
 def poll_period_per_path(interval: float | None, units: int, max_rps: float) -> float:

@@ -54,7 +54,7 @@ class TriggerReader:
         """Return the new writes, if any. Raises ``VaultError``; the next poll then returns them."""
         path = self._path
         try:
-            newest = vault.read(path, f"{path.mount}/data/{path.path}", patient=False)
+            newest = vault.read(path, f"{path.mount}/data/{path.path}", with_retries=False)
             metadata = newest["metadata"]
             version, created = int(metadata["version"]), str(metadata["created_time"])
         except VaultRefused as error:
@@ -156,7 +156,7 @@ def sources_named_by(names: Collection[str], sources: Collection[Source]) -> lis
         in_mount = [source for source in sources if source.mount == mount]
         paths = {name[len(mount) + 1 :] for name in names if f"{name}/".startswith(f"{mount}/")}
         paths |= {re.sub(r"^(meta)?data/", "", path) for path in paths}
-        unknown = paths.difference(source.place for source in in_mount)
+        unknown = paths.difference(source.vault_path for source in in_mount)
         matches += (
             source for source in in_mount if _is_source_named_in_paths(source, paths, unknown)
         )
@@ -164,10 +164,10 @@ def sources_named_by(names: Collection[str], sources: Collection[Source]) -> lis
 
 
 def _is_source_named_in_paths(source: Source, paths: set[str], unknown: set[str]) -> bool:
-    parts = source.place.split("/")
+    parts = source.vault_path.split("/")
     if any("/".join(parts[:length]) in paths for length in range(len(parts) + 1)):
         return True
     if isinstance(source, Prefix):
-        return any(path.startswith(source.place) for path in unknown)
+        return any(path.startswith(source.vault_path) for path in unknown)
     # A role has several paths: creds/, roles/, static-creds/, rotate-role/.
     return source.leased and any(source.holds_role(path.rpartition("/")[2]) for path in paths)

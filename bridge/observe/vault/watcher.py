@@ -484,7 +484,7 @@ class VaultWatcher:
         """Read one unit. After an error, it is read again in the next period."""
         started = self._clock.boot()
         try:
-            answers = read_unit(vault, unit, patient=self._answers.may_retry_at_once)
+            answers = read_unit(vault, unit, with_retries=self._answers.may_retry_at_once)
             if isinstance(answers, UnbatchedReason):
                 self._schedule_sources_separately(unit, answers, started)
                 return

@@ -56,10 +56,10 @@ class VaultStatusSink:
             if report.plan and report.plan.finished:
                 self._worker.wakeup.set()
 
-    def close(self, patience: float = 1.0) -> None:
-        """Finish pending writes within ``patience`` seconds, then mark the heartbeat as stopped."""
+    def close(self, timeout: float = 1.0) -> None:
+        """Finish pending writes within ``timeout`` seconds, then mark the heartbeat as stopped."""
         if self._worker:
-            self._worker.stop(patience)
+            self._worker.stop(timeout)
             self._worker = None
 
 
@@ -131,8 +131,8 @@ class _StatusWriterThread(threading.Thread):
             self._writer.update_from_cycle(configuration, report.world, report.plan, now)
             self._leads_until = received_at - report.took + LEADER_LEASE_TTL
         elif report.outage:
-            self._writer.report_outage(report.trouble, report.outage, report.at)
-        elif report.trouble:
-            self._writer.withdraw_heartbeat("Failing", report.trouble)
+            self._writer.report_outage(report.error, report.outage, report.at)
+        elif report.error:
+            self._writer.withdraw_heartbeat("Failing", report.error)
         else:
             self._writer.withdraw_heartbeat("Stopped", "another bridge is taking over")

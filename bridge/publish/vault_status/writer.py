@@ -399,7 +399,7 @@ class StatusWriter:
     def _write_summary_to_kv_metadata(self, source: Source) -> None:
         text = self._projection.annotations[source]
         KvDocumentStore(self._session, source.mount).annotate(
-            source.place, self._annotation_key, text
+            source.vault_path, self._annotation_key, text
         )
         self._patched[source] = text, self._clock()
         del self._unannotated[source]

@@ -25,8 +25,8 @@ class BridgeState:
         vitals: The latest heartbeat of the bridge's main loop.
         age: Seconds since that heartbeat.
         report: The report of the latest cycle; None until the first cycle has finished.
-        seen: The report of the latest cycle in which this bridge led; None if there was none, or if
-            another bridge leads.
+        last_report: The report of the latest cycle in which this bridge led; None if there was
+            none, or if another bridge leads.
         refused: The errors in a changed configuration that the bridge has refused to apply.
         query: The request's query string, undecoded and without the ``?``.
         accept: The request's ``Accept`` header.
@@ -38,7 +38,7 @@ class BridgeState:
     vitals: HeartbeatRecord
     age: float
     report: CycleReport | None
-    seen: CycleReport | None
+    last_report: CycleReport | None
     refused: tuple[str, ...] = ()
     query: str = ""
     accept: str = ""
@@ -52,7 +52,7 @@ class BridgeState:
         """
         if self.vitals.outage:
             return self.vitals.trouble
-        return self.report.trouble if self.report else ""
+        return self.report.error if self.report else ""
 
 
 @dataclass(frozen=True, slots=True)

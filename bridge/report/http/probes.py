@@ -56,7 +56,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
     """
     reasons = list(_unready_reasons(bridge_state))
     notes = []
-    report = bridge_state.seen
+    report = bridge_state.last_report
     if report is not None and report.world is not None and not _awaits_first_vault_read(report):
         # Only a note: neither a restart nor another bridge would solve a problem of Vault.
         vault_error = vault_problem_message(report.world.vault)
@@ -87,7 +87,7 @@ def status(bridge_state: BridgeState) -> HttpResponse:
 
     Only the leader knows the states. A standby, or a bridge whose cycle failed, answers with 503.
     """
-    report, leader_report = bridge_state.report, bridge_state.seen
+    report, leader_report = bridge_state.report, bridge_state.last_report
     if (
         report is not None
         and not bridge_state.cycle_error
@@ -95,7 +95,7 @@ def status(bridge_state: BridgeState) -> HttpResponse:
         and leader_report.plan is not None
     ):
         leader = {"leader": leader_json(report.holder)}
-        credential = {"credential": own_credential_expiry_json(report.credential_ends)}
+        credential = {"credential": own_credential_expiry_json(report.login_expires_at)}
         states = status_json(leader_report.plan.conditions)
         states |= instance_holds_json(leader_report.plan.holds)
         requests = None
@@ -103,7 +103,7 @@ def status(bridge_state: BridgeState) -> HttpResponse:
             swarm, configured = leader_report.world.swarm, bridge_state.settings.vault.requests
             states = with_aliases(states, swarm, bridge_state.desired.instance)
             requests = requests_status(swarm, configured=configured is not None)
-        vault = {"vault_asked": True, "vault": vault_data_origin_json(None, asked=True)}
+        vault = {"vault_asked": True, "vault": vault_data_origin_json(None, was_vault_read=True)}
         answers = {"requests": asdict(requests) if requests else None}
         return HttpResponse.of_json(states | leader | credential | vault | answers)
     if report is None:
@@ -140,10 +140,10 @@ def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
         yield "no cycle has ended yet"
     elif bridge_state.cycle_error:
         yield bridge_state.cycle_error
-    elif bridge_state.seen is not None:
-        if _awaits_first_vault_read(bridge_state.seen):
+    elif bridge_state.last_report is not None:
+        if _awaits_first_vault_read(bridge_state.last_report):
             yield "Vault has not been asked yet"
-        yield from problems_needing_operator(bridge_state.seen)
+        yield from problems_needing_operator(bridge_state.last_report)
 
 
 def _awaits_first_vault_read(report: CycleReport) -> bool:

@@ -102,7 +102,7 @@ class Metrics:
 
     def observe(self, report: CycleReport) -> None:
         """Count a cycle's actions, and record its duration."""
-        self._cycles.labels("failed" if report.trouble else "done").inc()
+        self._cycles.labels("failed" if report.error else "done").inc()
         self._cycle_seconds.observe(report.took)
         self._last_cycle_at = report.at
         for outcome in report.outcomes:
@@ -111,7 +111,7 @@ class Metrics:
                 self._count_completed_action(outcome, report)
         if report.leads:
             self._track_rotations(report)
-        elif not report.trouble:
+        elif not report.error:
             self._rotating.clear()
             self._lags.clear()
 
@@ -205,8 +205,8 @@ class Metrics:
         if outage := bridge_state.vitals.outage:
             # The states are unknown now, but the alerts on expiries must still be able to fire.
             return _serialize_metrics(outage_gauges(outage), content_type)
-        leader_report = bridge_state.seen
-        cycle_error = bridge_state.report is not None and bridge_state.report.trouble
+        leader_report = bridge_state.last_report
+        cycle_error = bridge_state.report is not None and bridge_state.report.error
         if leader_report is None or (
             cycle_error and bridge_state.now - leader_report.at > LEADER_STALE_SECONDS
         ):

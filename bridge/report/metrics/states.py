@@ -73,7 +73,7 @@ def state_metrics(
     yield gauge(names.UNMAPPED, ((), unmapped))
     audit = world.swarm.audit
     if audit is not None:
-        yield gauge(names.AUDIT_WRITABLE, ((), not audit.trouble))
+        yield gauge(names.AUDIT_WRITABLE, ((), not audit.error))
         yield gauge(names.AUDIT_RECORD, ((), audit.seq))
     yield from _state_gauges(conditions)
     yield gauge(names.SECRET_STATE, *(((c.name, c.state, c.reason), 1) for c in conditions))
@@ -170,10 +170,10 @@ def _lease_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFami
     dynamic = [(name, lease) for name, lease in leases if not lease.static]
     static = [(name, lease) for name, lease in leases if lease.static]
     for metric, selected, attribute in (
-        (names.LEASE_EXPIRES, dynamic, "lease_ends"),
-        (names.MAXIMUM_EXPIRY, dynamic, "hard_end"),
-        (names.CUSTODY_EXPIRES, dynamic, "custody_ends"),
-        (names.STATIC_ROTATION, static, "lease_ends"),
+        (names.LEASE_EXPIRES, dynamic, "lease_expires_at"),
+        (names.MAXIMUM_EXPIRY, dynamic, "max_expiry"),
+        (names.CUSTODY_EXPIRES, dynamic, "custody_expires_at"),
+        (names.STATIC_ROTATION, static, "lease_expires_at"),
     ):
         yield gauge(
             metric,
@@ -190,7 +190,7 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
     static = [credential for credential in outage.credentials if credential.static]
     for metric, selected, attribute in (
         (names.LEASE_EXPIRES, dynamic, "expires"),
-        (names.MAXIMUM_EXPIRY, dynamic, "hard_end"),
+        (names.MAXIMUM_EXPIRY, dynamic, "max_expiry"),
         (names.CUSTODY_EXPIRES, dynamic, "custody_expires"),
         (names.STATIC_ROTATION, static, "expires"),
     ):
@@ -207,7 +207,7 @@ def _certificate_expiry(condition: Condition) -> float | None:
     # After a change of source, another kind of credential may have the same number.
     certificates = tuple(lease for lease in condition.leases if lease.serial)
     certificate = replace(condition, leases=certificates).running_lease
-    return certificate.hard_end if certificate else None
+    return certificate.max_expiry if certificate else None
 
 
 def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[GaugeMetricFamily]:
@@ -223,4 +223,4 @@ def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[Ga
     yield gauge(names.OLDEST_ANSWER, ((), oldest))
     yield gauge(names.WATCH_PERIOD, ((), period))
     yield gauge(names.WATCH_PERIOD_WANTED, ((), wanted_period or period))
-    yield gauge(names.CREDENTIAL_EXPIRES, ((), report.credential_ends))
+    yield gauge(names.CREDENTIAL_EXPIRES, ((), report.login_expires_at))

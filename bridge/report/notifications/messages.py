@@ -43,7 +43,7 @@ def problem_message(
     lines = _description_lines(
         {_subject_name(subject): text for subject, text in descriptions.items()}
     )
-    lines += [facts.first_end] if facts.first_end and cause in VAULT_UNAVAILABLE else []
+    lines += [facts.first_expiry] if facts.first_expiry and cause in VAULT_UNAVAILABLE else []
     last_sentence = "`vault-bridge status` shows more."
     if cause == SWARM_UNAVAILABLE:
         last_sentence = "Services keep what they have; nothing is rotated until a manager answers."

@@ -56,7 +56,7 @@ class Problem:
             version is a new problem. Otherwise 0.
     """
 
-    place: ProblemSubject
+    subject: ProblemSubject
     cause: str
     version: int = 0
 
@@ -68,12 +68,12 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class OneOffEvent:
-    """A one-off event of a cycle, such as a completed rotation; ``words`` describes it."""
+    """A one-off event of a cycle, such as a completed rotation; ``message`` describes it."""
 
     event: Topic
     secret: str
     cause: str
-    words: str
+    message: str
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -85,11 +85,11 @@ class CycleFacts:
         instance: Name of the bridge's instance.
         leads: Whether this bridge led; not known after a cycle that failed.
         failed: Whether the cycle failed, so that nothing else is known.
-        troubles: Current problems, with their descriptions.
-        happened: One-off events, in order.
+        problems: Current problems, with their descriptions.
+        one_off_events: One-off events, in order.
         rolling: Secrets that are being rolled, whose state may still change.
         kinds: Source type by secret name; the remedy may depend on it.
-        first_end: A sentence that names the lease which would expire first if renewals stopped;
+        first_expiry: A sentence that names the lease which would expire first if renewals stopped;
             empty if no lease is in use.
         outage: Whether the swarm is unreachable while the bridge has leased credentials. Even a
             standby sends notifications about such an outage.
@@ -100,11 +100,11 @@ class CycleFacts:
     instance: str
     leads: bool
     failed: bool
-    troubles: Mapping[Problem, str]
-    happened: tuple[OneOffEvent, ...]
+    problems: Mapping[Problem, str]
+    one_off_events: tuple[OneOffEvent, ...]
     rolling: frozenset[str]
     kinds: Mapping[str, str]
-    first_end: str
+    first_expiry: str
     outage: bool = False
     conditions: Mapping[str, Condition] = field(default_factory=dict)
 
@@ -116,12 +116,12 @@ def cycle_facts(report: CycleReport, instance: str) -> CycleFacts:
         at=report.at,
         instance=instance,
         leads=report.leads,
-        failed=report.plan is None and bool(report.trouble),
-        troubles=problems_of(report),
-        happened=one_off_events_of(report, instance),
+        failed=report.plan is None and bool(report.error),
+        problems=problems_of(report),
+        one_off_events=one_off_events_of(report, instance),
         rolling=frozenset(c.name for c in conditions if _is_rolling(c)),
         kinds={condition.name: condition.kind for condition in conditions},
-        first_end=first_expiry_sentence(conditions, report.at),
+        first_expiry=first_expiry_sentence(conditions, report.at),
         outage=report.outage is not None,
         conditions={condition.name: condition for condition in conditions},
     )
@@ -139,15 +139,15 @@ def problems_of(report: CycleReport) -> dict[Problem, str]:
     If the cycle failed, the states of the secrets are unknown, so only its failure is returned.
     """
     if report.outage:
-        return _outage_problems(report.outage, report.trouble, report.at)
+        return _outage_problems(report.outage, report.error, report.at)
     if report.plan is None or report.world is None:
         subject = ProblemSubject(Topic.HELD, "", "")
-        return {Problem(subject, SWARM_UNAVAILABLE): report.trouble} if report.trouble else {}
+        return {Problem(subject, SWARM_UNAVAILABLE): report.error} if report.error else {}
     problems: dict[Problem, str] = {}
     for condition in report.plan.conditions:
         problems.update(_degraded_service_problems(condition))
         problems.update(_overdue_problems(condition))
-    failed = [problem for problem in problems if problem.place.event == Topic.FAILED]
+    failed = [problem for problem in problems if problem.subject.event == Topic.FAILED]
     for problem, description in _problems_from_holds(report.plan, failed):
         problems.setdefault(problem, description)
     problems.update(_stale_deploy_problems(report.plan))  # last, so that a warning hides no hold
@@ -186,7 +186,7 @@ def _problems_from_holds(
     one of the failures in ``failed``, which have their own notification. If many paths vanish from
     Vault at once, they all get the cause ``ManyMissing``, and thus one notification.
     """
-    failing = {(problem.place.secret, problem.place.service) for problem in failed}
+    failing = {(problem.subject.secret, problem.subject.service) for problem in failed}
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
     dangers = (n for n in plan.notices if n.reason in _NOTICES_OF_DANGER)

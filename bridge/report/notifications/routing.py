@@ -52,28 +52,29 @@ class ReceiverState:
     Attributes:
         began: When this process became the leader; None while it is not.
         since: When each current problem was first observed.
-        words: The description of each current problem.
-        old: The inherited problems: those that already existed when this process became the leader.
-        told: Problems that were reported, or whose message is queued.
+        descriptions: The description of each current problem.
+        inherited: The inherited problems: those that already existed when this process became the
+            leader.
+        notified: Problems that were reported, or whose message is queued.
         presumed: The inherited problems that count as reported only because the previous leader is
-            assumed to have reported them. They are also in ``told``.
-        over: For each secret or service with a reported problem, when it recovered. The entry is
-            removed once the recovery has been reported.
+            assumed to have reported them. They are also in ``notified``.
+        recovered_at: For each secret or service with a reported problem, when it recovered. The
+            entry is removed once the recovery has been reported.
         sent: When the last message for each event and cause was sent.
-        happened: One-off events that are not reported yet.
+        pending_events: One-off events that are not reported yet.
         partly_recovered: Whether problems were still open at the last *recovered* message, so that
             another such message must follow.
     """
 
     began: float | None = None
     since: Mapping[Problem, float] = field(default_factory=dict)
-    words: Mapping[Problem, str] = field(default_factory=dict)
-    old: frozenset[Problem] = frozenset()
-    told: frozenset[Problem] = frozenset()
+    descriptions: Mapping[Problem, str] = field(default_factory=dict)
+    inherited: frozenset[Problem] = frozenset()
+    notified: frozenset[Problem] = frozenset()
     presumed: frozenset[Problem] = frozenset()
-    over: Mapping[ProblemSubject, float] = field(default_factory=dict)
+    recovered_at: Mapping[ProblemSubject, float] = field(default_factory=dict)
     sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
-    happened: tuple[OneOffEvent, ...] = ()
+    pending_events: tuple[OneOffEvent, ...] = ()
     partly_recovered: bool = False
 
 
@@ -85,24 +86,28 @@ def messages_of(
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
     former = _start_notifying_in_outage(_with_future_times_set_to_now(former, facts.at), facts)
-    problems: Mapping[Problem, str] = facts.troubles
+    problems: Mapping[Problem, str] = facts.problems
     rolling: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
         # A failed cycle observes nothing, so assume that all earlier problems persist.
         problems = {
             p: description
-            for p, description in former.words.items()
+            for p, description in former.descriptions.items()
             if p.cause != SWARM_UNAVAILABLE
         } | dict(problems)
-        rolling = {problem.place.secret for problem in former.told}
+        rolling = {problem.subject.secret for problem in former.notified}
     elif not facts.leads:
         return _outage_recovery_messages(receiver, former, facts), INITIAL_RECEIVER_STATE
-    problems = {p: text for p, text in problems.items() if receiver.concerns(p.place.secret)}
+    problems = {p: text for p, text in problems.items() if receiver.concerns(p.subject.secret)}
     state = _with_current_problems(receiver, former, problems, facts.at)
     if former.began is None:
         return (), _with_inherited_problems(receiver, state, facts)
-    new = [h for h in facts.happened if h.event in receiver.events and receiver.concerns(h.secret)]
-    state = replace(state, happened=_without_repeated_events((*state.happened, *new)))
+    new = [
+        h
+        for h in facts.one_off_events
+        if h.event in receiver.events and receiver.concerns(h.secret)
+    ]
+    state = replace(state, pending_events=_without_repeated_events((*state.pending_events, *new)))
     state = _with_recovery_times(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
@@ -131,7 +136,7 @@ def _with_inherited_problems(
             inherited.add(
                 Problem(ProblemSubject(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED)
             )
-    return replace(state, old=frozenset(inherited))
+    return replace(state, inherited=frozenset(inherited))
 
 
 def _start_notifying_in_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
@@ -149,7 +154,9 @@ def _outage_recovery_messages(
 
     The result is empty unless this bridge has reported the outage to the receiver.
     """
-    causes = {p.place: (p.cause,) for p in sorted(former.told) if p.cause == SWARM_UNAVAILABLE}
+    causes = {
+        p.subject: (p.cause,) for p in sorted(former.notified) if p.cause == SWARM_UNAVAILABLE
+    }
     if not causes or Topic.RECOVERED not in receiver.events:
         return ()
     # Only the leader knows whether all is well, so this closes no incident.
@@ -160,7 +167,7 @@ def _with_future_times_set_to_now(state: ReceiverState, at: float) -> ReceiverSt
     return replace(
         state,
         since={problem: min(since, at) for problem, since in state.since.items()},
-        over={subject: min(since, at) for subject, since in state.over.items()},
+        recovered_at={subject: min(since, at) for subject, since in state.recovered_at.items()},
         sent={group: min(sent, at) for group, sent in state.sent.items()},
     )
 
@@ -178,26 +185,26 @@ def _with_current_problems(
 ) -> ReceiverState:
     resolved = {
         problem
-        for problem in former.old - problems.keys()
+        for problem in former.inherited - problems.keys()
         if _is_notified_at_once(receiver, problem)
     }
-    presumed = (former.presumed & former.told) | (resolved - former.told)
+    presumed = (former.presumed & former.notified) | (resolved - former.notified)
     # A problem that was only presumed reported has returned, so it may still need a message.
     recurring = presumed & problems.keys()
     return replace(
         former,
         began=at if former.began is None else former.began,
         since={problem: former.since.get(problem, at) for problem in problems},
-        words=problems,
-        old=(former.old & problems.keys()) | recurring,
-        told=(former.told | resolved) - recurring,
+        descriptions=problems,
+        inherited=(former.inherited & problems.keys()) | recurring,
+        notified=(former.notified | resolved) - recurring,
         presumed=presumed - recurring,
     )
 
 
 def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
     """Return whether a receiver is notified of a problem as soon as it occurs."""
-    event = problem.place.event
+    event = problem.subject.event
     return event != Topic.HELD and event in receiver.events
 
 
@@ -212,15 +219,17 @@ def _with_recovery_times(
 
     If a problem returns before its recovery was reported, the recovery is forgotten.
     """
-    present = {problem.place for problem in state.since}
-    resolved = {subject: since for subject, since in state.over.items() if subject not in present}
-    for problem in state.told:
-        subject = problem.place
+    present = {problem.subject for problem in state.since}
+    resolved = {
+        subject: since for subject, since in state.recovered_at.items() if subject not in present
+    }
+    for problem in state.notified:
+        subject = problem.subject
         if subject not in present and (
             problem.affects_all_secrets or subject.secret not in rolling
         ):
             resolved.setdefault(subject, at)
-    return replace(state, over=resolved)
+    return replace(state, recovered_at=resolved)
 
 
 _Group = tuple[Topic, str]
@@ -232,27 +241,27 @@ def _notify_problems(
 ) -> tuple[list[Message], ReceiverState]:
     messages: list[Message] = []
     at = facts.at
-    notified, sent = set(state.told), dict(state.sent)
-    unreported = sorted(state.since.keys() - state.told)
+    notified, sent = set(state.notified), dict(state.sent)
+    unreported = sorted(state.since.keys() - state.notified)
     for (event, cause), group in group_by_key(
-        ((p.place.event, p.cause), p) for p in unreported
+        ((p.subject.event, p.cause), p) for p in unreported
     ).items():
         if event not in receiver.events or not any(
             _is_notification_due(receiver, state, p, at) for p in group
         ):
             continue
-        reported = {(p.place.event, p.cause) for p in state.told & state.since.keys()}
+        reported = {(p.subject.event, p.cause) for p in state.notified & state.since.keys()}
         if group[0].affects_all_secrets and (event, cause) in reported:
             notified.update(group)  # the outage is reported already
             continue
         if _is_within_min_interval(receiver, sent, (event, cause), at):
             continue
         since = min(state.since[problem] for problem in group)
-        descriptions = {problem.place: state.words[problem] for problem in group}
+        descriptions = {problem.subject: state.descriptions[problem] for problem in group}
         messages.append(problem_message(event, cause, descriptions, since, facts))
         notified.update(group)
         sent[event, cause] = at
-    return messages, replace(state, told=frozenset(notified), sent=sent)
+    return messages, replace(state, notified=frozenset(notified), sent=sent)
 
 
 def _is_notification_due(
@@ -260,7 +269,7 @@ def _is_notification_due(
 ) -> bool:
     if problem.cause == Reason.LEASE_ENDING:
         return True  # a deploy may have caused it, or the previous leader never saw it
-    waits = problem.place.event == Topic.HELD or problem in state.old
+    waits = problem.subject.event == Topic.HELD or problem in state.inherited
     return at - state.since[problem] >= (receiver.held_after if waits else 0.0)
 
 
@@ -273,13 +282,17 @@ def _is_within_min_interval(
 def _notify_recoveries(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
-    causes = _recoveries_to_report_now(receiver, state, facts.at) if state.over else {}
+    causes = _recoveries_to_report_now(receiver, state, facts.at) if state.recovered_at else {}
     if not (causes or state.partly_recovered):
         return [], state
-    resolved = {subject: since for subject, since in state.over.items() if subject not in causes}
-    notified = frozenset(problem for problem in state.told if problem.place not in causes)
-    unresolved = _subjects_with_open_incident(receiver, replace(state, told=notified))
-    state = replace(state, over=resolved, told=notified, partly_recovered=bool(unresolved))
+    resolved = {
+        subject: since for subject, since in state.recovered_at.items() if subject not in causes
+    }
+    notified = frozenset(problem for problem in state.notified if problem.subject not in causes)
+    unresolved = _subjects_with_open_incident(receiver, replace(state, notified=notified))
+    state = replace(
+        state, recovered_at=resolved, notified=notified, partly_recovered=bool(unresolved)
+    )
     if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
         return [], state
     return [recovery_message(causes, facts.at, facts.instance, unresolved)], state
@@ -294,12 +307,12 @@ def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> se
     pending = (
         problem
         for problem in state.since
-        if problem in state.old or _is_notified_at_once(receiver, problem)
+        if problem in state.inherited or _is_notified_at_once(receiver, problem)
     )
     return {
-        problem.place
-        for problem in (*state.told, *pending)
-        if problem.place.event in receiver.events
+        problem.subject
+        for problem in (*state.notified, *pending)
+        if problem.subject.event in receiver.events
     }
 
 
@@ -311,10 +324,10 @@ def _recoveries_to_report_now(
     If another secret or service still has the same cause, a recovery waits for the receiver's
     ``min_interval``. If that cause affects all secrets, it waits until the cause is gone.
     """
-    reported = group_by_key((problem.place, problem) for problem in sorted(state.told))
-    ongoing = {(problem.place.event, problem.cause) for problem in state.since}
+    reported = group_by_key((problem.subject, problem) for problem in sorted(state.notified))
+    ongoing = {(problem.subject.event, problem.cause) for problem in state.since}
     causes: dict[ProblemSubject, tuple[str, ...]] = {}
-    for subject, since in sorted(state.over.items()):
+    for subject, since in sorted(state.recovered_at.items()):
         elsewhere = [p for p in reported[subject] if (subject.event, p.cause) in ongoing]
         delay = receiver.min_interval if elsewhere else 0.0
         if not any(problem.affects_all_secrets for problem in elsewhere) and at - since >= delay:
@@ -328,18 +341,18 @@ def _notify_one_off_events(
     messages: list[Message] = []
     waiting: list[OneOffEvent] = []
     sent = dict(state.sent)
-    groups = group_by_key(((h.event, h.cause), h) for h in state.happened)
+    groups = group_by_key(((h.event, h.cause), h) for h in state.pending_events)
     for (event, cause), group in groups.items():
         if _is_within_min_interval(receiver, sent, (event, cause), facts.at):
             waiting += group
             continue
-        descriptions = {one_off_event.secret: one_off_event.words for one_off_event in group}
+        descriptions = {one_off_event.secret: one_off_event.message for one_off_event in group}
         messages.append(event_message(event, cause, descriptions, facts.at, facts.instance))
         sent[event, cause] = facts.at
         if event == Topic.LEASE_DANGER:
             # It counts as a reported problem, so that a *recovered* message follows later.
             opened = {Problem(ProblemSubject(event, each.secret, ""), cause) for each in group}
-            subjects = {problem.place for problem in opened}
-            resolved = {key: at for key, at in state.over.items() if key not in subjects}
-            state = replace(state, told=state.told | opened, over=resolved)
-    return messages, replace(state, happened=tuple(waiting), sent=sent)
+            subjects = {problem.subject for problem in opened}
+            resolved = {key: at for key, at in state.recovered_at.items() if key not in subjects}
+            state = replace(state, notified=state.notified | opened, recovered_at=resolved)
+    return messages, replace(state, pending_events=tuple(waiting), sent=sent)

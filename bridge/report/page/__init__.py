@@ -47,7 +47,7 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     The secrets in the worst state come first. Secrets with the same status icon keep the
     configuration's order.
     """
-    plan = bridge_state.seen.plan if bridge_state.seen else None
+    plan = bridge_state.last_report.plan if bridge_state.last_report else None
     context = RowContext.of(bridge_state)
     conditions = {c.name: c for c in plan.conditions} if context and plan else {}
     writes = shared_bad_writes(conditions.values())[:_MAX_BANNERS_FOR_WRITES]

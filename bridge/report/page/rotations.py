@@ -87,9 +87,9 @@ def _rotation_of(version: SecretVersion, overlap: TimeSpan | None, document: obj
         mirrored=version.created,
         begun=history.started_at,
         good=parse_seconds_or_none(version.confirmed),
-        ended=history.out_of_use_at,
+        retired_at=history.out_of_use_at,
         both=overlap,
-        aside=version.quarantined,
+        is_quarantined=version.quarantined,
         unchanged=version.content_dates.unchanged,
         oldest_file=version.content_dates.oldest or None,
         name=version.name,
@@ -148,7 +148,7 @@ def _event_times(rotation: Rotation) -> list[float]:
         rotation.mirrored,
         rotation.begun,
         rotation.good,
-        rotation.ended,
+        rotation.retired_at,
     )
     overlap = rotation.both
     bounds = (overlap.since, overlap.until) if overlap else ()
@@ -175,7 +175,7 @@ def _time_axis(times: Sequence[float], left: float) -> Axis:
 
 def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> TimelineLane:
     """Return a version's row in the timeline, with a bar for each phase: created, rolling, good."""
-    last = rotation.ended or now
+    last = rotation.retired_at or now
     rolled = rotation.begun or rotation.good or last
     good = rotation.good or last
     parts = ((rotation.created, rolled, "made"), (rolled, good, "rolled"), (good, last, "kept"))
@@ -186,7 +186,7 @@ def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Ti
     )
     y = _TOP + _LANE_HEIGHT * index + (_LANE_HEIGHT - _BAR_HEIGHT) / 2
     return TimelineLane(
-        rotation.version, y, segments, rotation.aside, _timeline_lane_label(rotation)
+        rotation.version, y, segments, rotation.is_quarantined, _timeline_lane_label(rotation)
     )
 
 

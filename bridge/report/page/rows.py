@@ -57,7 +57,7 @@ class RowContext:
     @classmethod
     def of(cls, bridge_state: BridgeState) -> RowContext | None:
         """Build the context from the latest cycle that this bridge led; None if there is none."""
-        world = bridge_state.seen.world if bridge_state.seen else None
+        world = bridge_state.last_report.world if bridge_state.last_report else None
         if world is None:
             return None
         return cls(
@@ -273,22 +273,30 @@ def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBa
     static role, it is the time between two rotations. The result is None if no expiry is known.
     """
     lease = condition.running_lease
-    if lease is None or lease.lease_ends is None:
+    if lease is None or lease.lease_expires_at is None:
         return None
     versions = context.versions_of(condition.name)
     version = next((v for v in versions if v.identity.version == lease.version), None)
     view = context.world.vault.generations.get(version.id) if version else None
     duration = 0.0
     if lease.static and version:
-        duration = lease.lease_ends - parse_seconds(version.identity.created, lease.lease_ends)
+        duration = lease.lease_expires_at - parse_seconds(
+            version.identity.created, lease.lease_expires_at
+        )
     elif view and isinstance(view.lease, Life):
         duration = view.lease.granted
-    left = max(0.0, min(1.0, (lease.lease_ends - context.now) / duration)) if duration > 0 else None
+    left = (
+        max(0.0, min(1.0, (lease.lease_expires_at - context.now) / duration))
+        if duration > 0
+        else None
+    )
     # Only leases are renewed; other credentials run down by design.
     low = (
         lease.invalidated_by == InvalidatedBy.LEASE and left is not None and left < _LOW_LEASE_SHARE
     )
-    return LifetimeBar(lease.lease_ends, left, low, static=lease.static, noun=lease.invalidated_by)
+    return LifetimeBar(
+        lease.lease_expires_at, left, low, static=lease.static, subject=lease.invalidated_by
+    )
 
 
 def vault_ui_url(address: str, source: Source) -> str:
@@ -301,7 +309,7 @@ def vault_ui_url(address: str, source: Source) -> str:
     Args:
         address: ``vault.ui_address``, as in ``https://vault.example.net``; empty for no links.
     """
-    ui_path, query = source.ui_place
+    ui_path, query = source.ui_page
     if not address or not ui_path:
         return ""
     mount, path = quote(source.mount, safe=""), quote(ui_path, safe="/")

@@ -56,24 +56,24 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
     if bridge_state.vitals.leader:
         text = f"This bridge stands by; the one on {bridge_state.vitals.leader} leads."
         return Headline(Severity.WAITS, text, "What it sees and does is on its own page.")
-    if bridge_state.seen is None and bridge_state.vitals.trouble:
+    if bridge_state.last_report is None and bridge_state.vitals.trouble:
         return Headline(
             Severity.BAD, "The swarm cannot be seen yet.", "Services keep what they have."
         )
-    if bridge_state.seen is None:
+    if bridge_state.last_report is None:
         return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
-    world = bridge_state.seen.world
+    world = bridge_state.last_report.world
     if not rows and world is not None and vault_problem_message(world.vault):
         return _vault_unavailable_headline(world, "")
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Severity.WAITS, "No secret is configured.", text)
     if bridge_state.vitals.trouble:
-        last = _secrets_headline(bridge_state.seen, rows)
-        age = ago(bridge_state.now - bridge_state.seen.at)
+        last = _secrets_headline(bridge_state.last_report, rows)
+        age = ago(bridge_state.now - bridge_state.last_report.at)
         detail = "" if last.detail in ("", _ALL_WELL) else f" {last.detail}"
         return Headline(Severity.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
-    return _secrets_headline(bridge_state.seen, rows)
+    return _secrets_headline(bridge_state.last_report, rows)
 
 
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
@@ -130,7 +130,7 @@ def _counts_sentence(counts: Counter[Attention]) -> str:
 
 def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     """Yield a banner, with its remedy, for each problem that concerns all secrets."""
-    leader_report = bridge_state.seen
+    leader_report = bridge_state.last_report
     if bridge_state.vitals.trouble:
         age_note = (
             f" What is shown is {two_unit_duration(bridge_state.now - leader_report.at)} old."
@@ -155,7 +155,7 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     yield from _outage_and_hold_banners(leader_report.world, leader_report.plan, first_expiry)
 
     # Nothing renews the bridge's own credential for Vault.
-    expires = leader_report.credential_ends
+    expires = leader_report.login_expires_at
     if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
         title = f"The bridge's own credential expires {relative_time(expires - now)}"
         text = f"Its login for Vault expires at {exact_time(expires)}."
@@ -204,7 +204,7 @@ _HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
-    vitals, leader_report = bridge_state.vitals, bridge_state.seen
+    vitals, leader_report = bridge_state.vitals, bridge_state.last_report
     holder = bridge_state.report.holder if bridge_state.report else None
     host = f" on {holder.host}" if holder and not vitals.leader else ""
     if vitals.leader:

@@ -68,18 +68,19 @@ class LifetimeBar:
     """A bar on the status page that shows how long a credential stays valid if nobody renews it.
 
     Attributes:
-        ends: When the credential expires.
+        expires_at: When the credential expires.
         left: The remaining share, from 0 to 1; None if the full duration is unknown.
         low: Whether so little of a lease is left that the page highlights the bar.
-        static: Whether it is a static role's password, which Vault rotates at ``ends``.
-        noun: The page's word for the thing that expires, such as "lease"; unused for a static role.
+        static: Whether it is a static role's password, which Vault rotates at ``expires_at``.
+        subject: The page's word for the thing that expires, such as "lease"; unused for a static
+            role.
     """
 
-    ends: float
+    expires_at: float
     left: float | None
     low: bool
     static: bool = False
-    noun: str = "lease"
+    subject: str = "lease"
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,9 +131,9 @@ class Rotation:
         mirrored: When its Docker secret was created.
         begun: When the first service was rolled to it.
         good: When every service had converged and baked on it.
-        ended: When the version became unused, or its credential expired or was revoked.
+        retired_at: When the version became unused, or its credential expired or was revoked.
         both: The period in which this version and the previous one were both valid, or both in use.
-        aside: Whether it is quarantined, for all services or for one.
+        is_quarantined: Whether it is quarantined, for all services or for one.
         unchanged: Whether the version repeats earlier content, and so is not a real rotation.
         oldest_file: Which of the secret's ``files`` has the oldest content; None without ``files``.
     """
@@ -144,9 +145,9 @@ class Rotation:
     mirrored: float
     begun: float | None
     good: float | None
-    ended: float | None
+    retired_at: float | None
     both: TimeSpan | None
-    aside: bool
+    is_quarantined: bool
     unchanged: bool = False
     oldest_file: str | None = None
     name: VersionName | None = None
@@ -155,21 +156,21 @@ class Rotation:
 
 @dataclass(frozen=True, slots=True)
 class TimelineSegment:
-    """A bar in the timeline for one phase of a version's life; ``look`` is its CSS class."""
+    """A bar in the timeline for one phase of a version's life; ``style`` is its CSS class."""
 
     x: float
     width: float
-    look: str
+    style: str
 
 
 @dataclass(frozen=True, slots=True)
 class TimelineLane:
-    """The timeline's row for one version; ``aside`` says whether it is quarantined."""
+    """The timeline's row for one version; ``is_quarantined`` says whether it is quarantined."""
 
     version: int
     y: float
     segments: tuple[TimelineSegment, ...]
-    aside: bool
+    is_quarantined: bool
     label: str | None = None
 
 

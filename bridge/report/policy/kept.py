@@ -50,7 +50,7 @@ def still_needed_rules(
 
 
 def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterable[Rule]:
-    if version.leased is None or version.leased.ended:
+    if version.leased is None or version.leased.gone_at:
         return ()
     if role := version.lease_role:
         return *_rules_to_read_role_and_revoke(role), *existing_lease_rules(vault)

@@ -175,7 +175,7 @@ def all_bridge_rules(
         kept: Further rules, which existing credentials from an earlier configuration still need.
     """
     secrets = {secret.source for secret in desired.secrets}
-    secrets.update(tree.place for tree in desired.trees)
+    secrets.update(tree.folder for tree in desired.trees)
     rules: list[Rule] = []
     for source in desired.sources:
         only_versions = not (source in secrets or source.leased)  # a path of ``rotate_on``

@@ -58,13 +58,13 @@ def _highest_exit_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exi
     return max(codes)
 
 
-def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
+def plan_for_exit_code(plan: Plan, name: str, *, is_rollback: bool) -> Plan:
     """Return the part of a plan that determines the result of a command run with ``--wait``.
 
     Args:
         name: Name of the secret; empty for all. Holds on all secrets always count.
-        back: Whether the command was ``rollback``. If so, only the services whose rollback has
-            failed or is held are kept.
+        is_rollback: Whether the command was ``rollback``. If so, only the services whose rollback
+            has failed or is held are kept.
     """
     conditions = tuple(c for c in plan.conditions if name in ("", c.name))
     names = {"", *(condition.name for condition in conditions)}
@@ -72,7 +72,7 @@ def plan_for_exit_code(plan: Plan, name: str, *, back: bool) -> Plan:
     # quarantine, which an operator requested: a rollback continues after `resume` lifts a pause.
     ignored = UNREACHABLE | {Reason.SET_ASIDE}
     holds = tuple(h for h in plan.holds if h.secret in names and h.reason not in ignored)
-    if back:
+    if is_rollback:
         # Only services that did not roll back count; problems of newer versions do not matter.
         holds = tuple(h for h in holds if h.service and h.reason != Reason.HAND_MADE_IN_USE)
         conditions = tuple(map(_without_rolled_back_services, conditions))

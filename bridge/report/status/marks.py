@@ -53,7 +53,7 @@ def _notes_on_whole_secret(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
     if verdict := swarm.verdicts.get(name):
         text = f"v{verdict.identity.version} is refused ({verdict.reason})"
         yield StoredNote(text, None, verdict.message)
-    if request := swarm.wishes.get(name):
+    if request := swarm.operator_requests.get(name):
         for command in (request, *request.then):
             yield StoredNote(
                 f"{_operator_name(command.by)}: {command.text}",
@@ -85,7 +85,7 @@ def _operator_name(name: str) -> str:
 def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
     for version in without_quarantines_from_adoption(tuple(versions)):
         label = str(version.name)
-        if (request := version.asked) and not version.is_quarantined_for_all:
+        if (request := version.operator_request) and not version.is_quarantined_for_all:
             text = f"{_operator_name(request.by)}: `{request.do}` chose {label} for the services"
             if request.do in (RequestCommand.ROTATE, RequestCommand.RESYNC):
                 text = f"{_operator_name(request.by)}: `{request.do}` created {label}"

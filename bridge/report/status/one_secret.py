@@ -139,7 +139,7 @@ def _swarm_message_lines(condition: Condition, swarm: SwarmView) -> list[str]:
             lines.append(f"{service.name}: {service.update_message}")
         failed = [task for task in swarm.tasks_by_service.get(service.id, ()) if task.error]
         if failed:
-            latest = max(failed, key=lambda task: task.seen)
+            latest = max(failed, key=lambda task: task.state_at)
             lines.append(f"{service.name}, task {latest.id[:12]}: {latest.error}")
     return lines
 
@@ -200,7 +200,7 @@ def _standing_in_plain_words(version: SecretVersion, condition: Condition) -> st
     word = _standing(version, condition)
     text = _PLAIN_VERSION_STATES.get(word, word)
     if word == _PARTLY_QUARANTINED:
-        has_failed = version.quarantines(*FAILURE_CAUSES)
+        has_failed = version.quarantine_messages(*FAILURE_CAUSES)
         text = "failed on a service" if has_failed else "set aside by an operator"
     dates = version.content_dates
     if dates.unchanged:
@@ -211,7 +211,7 @@ def _standing_in_plain_words(version: SecretVersion, condition: Condition) -> st
 
 def version_state(version: SecretVersion) -> str:
     """Return the state of a version, in one or two words."""
-    if version.leased and version.leased.ended:
+    if version.leased and version.leased.gone_at:
         return "ended"
     if version.leased and version.leased.retiring:
         return "retiring"

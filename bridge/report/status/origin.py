@@ -21,7 +21,7 @@ def leader_json(holder: LeaderLeaseHolder | None) -> dict[str, Any] | None:
         return None
     period = holder.watch_period or None
     document = {"host": holder.host, "renewed": holder.at, "watch_period": period}
-    return {**document, "ended": holder.ended}
+    return {**document, "ended": holder.has_exited}
 
 
 def has_leases(conditions: Iterable[Condition]) -> bool:
@@ -39,7 +39,7 @@ def print_leader(
     now: float,
     *,
     leased: bool = False,
-    asked: bool = True,
+    was_vault_read: bool = True,
 ) -> None:
     """Print the line below the status table that says which bridge leads, or that none does.
 
@@ -47,16 +47,16 @@ def print_leader(
 
     Args:
         leased: Whether there are leases that a bridge must renew.
-        asked: Whether Vault was queried.
+        was_vault_read: Whether Vault was queried.
     """
     suffix = ""
     if leased:
-        nobody = "Otherwise nobody" if holder and holder.ended else "Nobody"
+        nobody = "Otherwise nobody" if holder and holder.has_exited else "Nobody"
         suffix = (
             f" {nobody} renews the leases, so these credentials will expire:"
             " start `vault-bridge run`."
         )
-    if not asked and not (holder and holder.leads(now)):
+    if not was_vault_read and not (holder and holder.leads(now)):
         suffix += " Vault was not read. To read it, use `status --vault`."
     if holder is None:
         console.print(Text(f"\nNo bridge is running.{suffix}", style="bold"))
@@ -64,14 +64,14 @@ def print_leader(
     heartbeat = f"last heartbeat {rounded_duration_text(holder.age(now))} ago"
     if not holder.leads(now):
         text = f"\nNo bridge is running: the bridge on {holder.host} was last seen at {holder.at}."
-        if holder.ended:
+        if holder.has_exited:
             text = f"\nNo bridge leads: the bridge on {holder.host} has exited ({heartbeat})."
             text += " Another one takes over, if one runs."
         console.print(Text(text + suffix, style="bold"))
     else:
         every = duration_text(round(holder.watch_period, 1)) if holder.watch_period else ""
         watches = f", and looks at each path in Vault every {every}" if every else ""
-        text = "" if asked else " For a fresh read of Vault, use `status --vault`."
+        text = "" if was_vault_read else " For a fresh read of Vault, use `status --vault`."
         console.print(Text(f"\nThe bridge on {holder.host} leads ({heartbeat}){watches}.{text}"))
 
 
@@ -82,7 +82,9 @@ def print_vault_unreachable(error: str, console: Console) -> None:
     )
 
 
-def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> dict[str, Any]:
+def vault_data_origin_json(
+    snapshot: Snapshot | None, *, was_vault_read: bool = True
+) -> dict[str, Any]:
     """Return as JSON where a command got its data about Vault.
 
     The key ``from`` is ``vault`` if the command read Vault itself, ``bridge`` if it used the
@@ -91,10 +93,10 @@ def vault_data_origin_json(snapshot: Snapshot | None, *, asked: bool = True) -> 
 
     Args:
         snapshot: The Vault state from a local bridge; None if there is none.
-        asked: Whether the command read Vault itself; ignored if there is a snapshot.
+        was_vault_read: Whether the command read Vault itself; ignored if there is a snapshot.
     """
     if snapshot is None:
-        return {"from": "vault" if asked else "swarm", "as_of": None}
+        return {"from": "vault" if was_vault_read else "swarm", "as_of": None}
     return {"from": "bridge", "as_of": timestamp(snapshot.oldest)}
 
 
@@ -104,7 +106,9 @@ def print_snapshot_age(
     """Print that the data about Vault comes from the bridge on this host, and how old it is."""
     if snapshot is None:
         return
-    queried = f", and Vault was asked for {snapshot.asked} more" if snapshot.asked else ""
+    queried = (
+        f", and Vault was asked for {snapshot.extra_reads} more" if snapshot.extra_reads else ""
+    )
     text = (
         "Vault's state is from the bridge running here, "
         f"{rounded_duration_text(now - snapshot.oldest)}"

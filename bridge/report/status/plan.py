@@ -296,9 +296,9 @@ def plan_markdown(forecast: Forecast, *, max_in_flight: int) -> str:
     ):
         # A row without a name is the next step for the row before it.
         items = [
-            f"- {markdown_code(row.name)}: {markdown(row.words)}"
+            f"- {markdown_code(row.name)}: {markdown(row.text)}"
             if row.name
-            else f"  - {markdown(row.words)}"
+            else f"  - {markdown(row.text)}"
             for row in rows
         ]
         if items:
@@ -322,7 +322,7 @@ def _markdown_table(changes: Sequence[Change]) -> Iterator[str]:
     yield "| | what | change | why |"
     yield "| --- | --- | --- | --- |"
     for row, why in (*single, *summed):
-        yield f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.words)} | {why} |"
+        yield f"| {row.mark} | {markdown_code(row.name)} | {markdown(row.text)} | {why} |"
 
 
 # --- for programs ---------------------------------------------------------------------------------

@@ -109,9 +109,9 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
         "next": lease.next,
         "message": lease.because,
         "because": lease.because,
-        "lease_ends": _timestamp_or_none(lease.lease_ends),
-        "custody_ends": _timestamp_or_none(lease.custody_ends),
-        "hard_end": _timestamp_or_none(lease.hard_end),
+        "lease_ends": _timestamp_or_none(lease.lease_expires_at),
+        "custody_ends": _timestamp_or_none(lease.custody_expires_at),
+        "hard_end": _timestamp_or_none(lease.max_expiry),
         "next_at": _timestamp_or_none(lease.next_at),
     }
 
@@ -420,10 +420,10 @@ def max_ttl_and_custody_expiries(lease: LeaseCondition) -> list[tuple[str, float
     limits: list[tuple[str, float]] = []
     if lease.retiring:
         return limits  # they matter only to a lease that is renewed
-    if lease.invalidated_by == InvalidatedBy.LEASE and lease.hard_end is not None:
-        limits.append(("it reaches its maximum TTL", lease.hard_end))
-    if lease.custody_ends is not None:
-        limits.append(("unless renewed, its custody token expires", lease.custody_ends))
+    if lease.invalidated_by == InvalidatedBy.LEASE and lease.max_expiry is not None:
+        limits.append(("it reaches its maximum TTL", lease.max_expiry))
+    if lease.custody_expires_at is not None:
+        limits.append(("unless renewed, its custody token expires", lease.custody_expires_at))
     return limits
 
 

@@ -51,8 +51,8 @@ def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
 
     The error of a failed cycle comes first, and the services that wait for their turn come last.
     """
-    if progress.trouble:
-        yield f"{progress.trouble}; it is tried again"
+    if progress.error:
+        yield f"{progress.error}; it is tried again"
     yield from progress.waits
     if progress.turns:
         verb = "waits for its turn" if len(progress.turns) == 1 else "wait for their turn"
@@ -75,10 +75,10 @@ def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Tex
         names: Width of the column with the service's name.
         tasks: Minimum width of the column with the task counts.
     """
-    mark, style = ("~", ROLLING) if roll.ended is None else ("✓", DONE)
-    if roll.back or (roll.ended is not None and not roll.well):
+    mark, style = ("~", ROLLING) if roll.finished_at is None else ("✓", DONE)
+    if roll.is_rollback or (roll.finished_at is not None and not roll.succeeded):
         mark, style = "x", FAILED
-    took = _duration((now if roll.ended is None else roll.ended) - roll.began)
+    took = _duration((now if roll.finished_at is None else roll.finished_at) - roll.began)
     line = Text.assemble((mark, style), f" {_fit_name(roll.service, names)}")
     move = _SAME_NAME.sub(r"\1 -> \3", roll.move)
     text = f"  {_task_counts(roll):<{max(tasks, _MIN_TASKS_WIDTH)}}  {took:>5}  {move}"
@@ -99,10 +99,10 @@ def _fit_name(name: str, width: int) -> str:
 
 
 def _task_counts(roll: RollProgress) -> str:
-    counts = {"old": roll.old, "ending": roll.ending, "failed": roll.failed}
+    counts = {"old": roll.old, "ending": roll.stopping, "failed": roll.failed}
     others = [f"{count} {label}" for label, count in counts.items() if count]
     others += ["baking"] if roll.bakes else []
-    direction = "back" if roll.back else "new"
+    direction = "back" if roll.is_rollback else "new"
     return ", ".join([f"{roll.new}/{roll.desired} {direction}", *others])
 
 

@@ -29,15 +29,16 @@ class RollProgress:
         began: When it began, seconds since the epoch.
         new: Tasks that run with the new secrets.
         old: Tasks that have yet to be replaced.
-        ending: Tasks that are being shut down.
+        stopping: Tasks that are being shut down.
         failed: Tasks that had the new secrets and failed.
         desired: Tasks that the service should have.
         targets: Ids of the new Docker secrets.
-        back: Whether the service is being rolled back after a failure.
+        is_rollback: Whether the service is being rolled back after a failure.
         bakes: Whether all tasks have the new secrets, and must now stay up for the bake.
         note: A short remark; may be empty.
-        ended: When it was observed to have finished, seconds since the epoch; None until then.
-        well: Whether it succeeded; meaningful once it has finished.
+        finished_at: When it was observed to have finished, seconds since the epoch; None until
+            then.
+        succeeded: Whether it succeeded; meaningful once it has finished.
     """
 
     service: str
@@ -45,15 +46,15 @@ class RollProgress:
     began: float
     new: int
     old: int
-    ending: int
+    stopping: int
     failed: int
     desired: int
     targets: frozenset[str]
-    back: bool = False
+    is_rollback: bool = False
     bakes: bool = False
     note: str = ""
-    ended: float | None = None
-    well: bool = False
+    finished_at: float | None = None
+    succeeded: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -64,10 +65,10 @@ class LiveProgress:
         rolls: Services that are being rolled, by name.
         turns: Names of the services that wait for their turn.
         waits: A sentence for each other thing that the command waits for.
-        ended: Rolls that have finished since the previous cycle.
+        finished: Rolls that have finished since the previous cycle.
         created: Names of new Docker secrets that no service gets.
         leader: Host of the leader, if that is another bridge.
-        trouble: Error message of a failed cycle; otherwise empty.
+        error: Error message of a failed cycle; otherwise empty.
         widest: Length of the longest service name.
         mirrored: Ids of the versions in the swarm; None before the first read.
     """
@@ -75,10 +76,10 @@ class LiveProgress:
     rolls: Mapping[str, RollProgress] = field(default_factory=dict)
     turns: tuple[str, ...] = ()
     waits: tuple[str, ...] = ()
-    ended: tuple[RollProgress, ...] = ()
+    finished: tuple[RollProgress, ...] = ()
     created: tuple[str, ...] = ()
     leader: str = ""
-    trouble: str = ""
+    error: str = ""
     widest: int = 0
     mirrored: frozenset[str] | None = None
 
@@ -94,8 +95,8 @@ def updated_progress(
         only: Name of the one secret that is watched; empty for all.
     """
     if report.world is None or report.plan is None:
-        leader, error = report.leader, report.trouble
-        return replace(before, ended=(), created=(), leader=leader, trouble=error)
+        leader, error = report.leader, report.error
+        return replace(before, finished=(), created=(), leader=leader, error=error)
     plan, swarm = report.plan, report.world.swarm
     conditions = [c for c in plan.conditions if only in ("", c.name)]
     services: dict[str, dict[str, ServiceCondition]] = {}
@@ -118,7 +119,7 @@ def updated_progress(
         rolls=rolls,
         turns=turns,
         waits=waits,
-        ended=tuple(_finished_rolls(before.rolls, rolls, services, swarm, report.at)),
+        finished=tuple(_finished_rolls(before.rolls, rolls, services, swarm, report.at)),
         created=tuple(_new_secrets_without_service(before.mirrored, mirrored, conditions)),
         leader=report.leader,
         widest=max(map(len, services), default=0),
@@ -167,7 +168,7 @@ def _rollout_progress_by_service(
         )
         if service and condition and begun:
             roll, former = _rollout_progress(service, condition, begun, swarm), before.get(name)
-            if roll.back and former:
+            if roll.is_rollback and former:
                 roll = replace(roll, move=former.move, began=former.began)
             rolls[name] = roll
     return rolls
@@ -197,7 +198,7 @@ def _rollout_progress(
     ]
     # Tasks that failed before the previous update belong to an earlier roll.
     since = max(move.previous_update for move in moves)
-    failed = [task for task in service_tasks if task.id in tasks.failed and task.seen >= since]
+    failed = [task for task in service_tasks if task.id in tasks.failed and task.state_at >= since]
     is_rollback = any(move.failed for move in moves)
     return RollProgress(
         service=service.name,
@@ -205,11 +206,11 @@ def _rollout_progress(
         began=max(move.started for move in moves),
         new=len(tasks.good),
         old=tasks.stale,
-        ending=tasks.others - tasks.stale,
+        stopping=tasks.others - tasks.stale,
         failed=len(failed),
         desired=tasks.desired,
         targets=targets,
-        back=is_rollback,
+        is_rollback=is_rollback,
         bakes=condition.phase == Phase.BAKING,
         note=_progress_note(condition, is_rollback=is_rollback),
     )
@@ -265,11 +266,11 @@ def _finished_rolls(
             # Still rolling. A rollback or a newer version continues an unfinished roll as one.
             continue
         worst = _condition_explaining_failure(services.get(name, {}))
-        succeeded = done and not roll.back
+        succeeded = done and not roll.is_rollback
         new = roll.desired if succeeded else roll.new
         note = "" if succeeded else "rolled back" if done else worst.reason if worst else "given up"
-        finished = replace(roll, new=new, old=0, ending=0, bakes=False)
-        yield replace(finished, note=note, ended=now, well=succeeded)
+        finished = replace(roll, new=new, old=0, stopping=0, bakes=False)
+        yield replace(finished, note=note, finished_at=now, succeeded=succeeded)
 
 
 def _services_waiting_for_their_turn(

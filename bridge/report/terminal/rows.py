@@ -53,20 +53,20 @@ class TerminalRow:
 
     mark: str
     name: str
-    words: str
+    text: str
     style: str = ""
 
 
 def print_rows(rows: Iterable[TerminalRow], console: Console) -> None:
     """Print one line for each row; without a terminal, lines are neither wrapped nor cut."""
-    rows = [TerminalRow(r.mark, encode.line(r.name), encode.line(r.words), r.style) for r in rows]
+    rows = [TerminalRow(r.mark, encode.line(r.name), encode.line(r.text), r.style) for r in rows]
     if not rows:
         return
     width = max(len(row.name) for row in rows if len(row.name) <= _MAX_NAME_WIDTH or row is rows[0])
     width = min(width, _MAX_NAME_WIDTH)
     if not console.is_terminal:
         for row in rows:
-            line = f"  {row.mark} {row.name:<{width}}  {row.words}"
+            line = f"  {row.mark} {row.name:<{width}}  {row.text}"
             console.print(Text(line.rstrip()), soft_wrap=True)
         return
     table = Table.grid()
@@ -75,7 +75,7 @@ def print_rows(rows: Iterable[TerminalRow], console: Console) -> None:
     table.add_column(overflow="fold")
     for row in rows:
         mark = Text.assemble("  ", (row.mark, row.style), " ")
-        lines = wrapped(row.words, console.width - width - len("  x   "))
+        lines = wrapped(row.text, console.width - width - len("  x   "))
         table.add_row(mark, Text(f"{row.name}  "), Text("\n".join(lines)))
     console.print(table)
 

@@ -205,12 +205,12 @@ class VaultUserAdviser:
                 if corrects and self.good:
                     restore = _vault_kv_command("rollback", source, f"-version={self.good}")
                     go_back = Step(f"go back to v{self.good}, unless it has leaked")
-                    right = f"read {source.mount}/data/{source.place}"
+                    right = f"read {source.mount}/data/{source.vault_path}"
                     text += f". Or {_sentence_with_right(go_back, right, restore)}"
                 return text
             case Undelete():
                 flag = f"-versions={self.condition.vault_version}"
-                right = f"update {source.mount}/undelete/{source.place}"
+                right = f"update {source.mount}/undelete/{source.vault_path}"
                 return _sentence_with_right(
                     step, right, _vault_kv_command("undelete", source, flag)
                 )
@@ -292,7 +292,7 @@ def _sentence_with_right(step: Step, right: str, command: str) -> str:
 
 
 def _vault_kv_command(command: str, source: Source, *flags: str) -> str:
-    path = f"{source.mount}/{source.place}"
+    path = f"{source.mount}/{source.vault_path}"
     return encode.shell("vault", "kv", command, *_namespace_flag(source), *flags, path)
 
 

@@ -115,7 +115,7 @@ def _keys_whose_status_depends_on_time(world: World, plan: Plan, since: float) -
     """
     for task in world.swarm.tasks:
         may_have_failed = (
-            task.seen > since - RECENT_FAILURE_SECONDS
+            task.state_at > since - RECENT_FAILURE_SECONDS
             and outcome_of(task) in FAILURE_OUTCOMES | EXIT_OUTCOMES
         )
         if may_have_failed or task.created > since - RECOVERY_PERIOD:

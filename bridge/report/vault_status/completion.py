@@ -51,7 +51,7 @@ def fully_rolled_out_version(
         for m in versions
         if m.id in swarm.services_by_secret or m.id in swarm.secret_ids_of_live_tasks
     ]
-    used = used or [version for version in versions if not version.outlived][:1]
+    used = used or [version for version in versions if not version.is_lost_in_restore][:1]
     if len(used) != 1 or _is_rollout_success_in_doubt(condition, used[0], swarm):
         return None
     runs = (_is_healthy_on(used[0], s, swarm, rollouts.get(s.name)) for s in condition.services)
@@ -61,7 +61,7 @@ def fully_rolled_out_version(
 def _is_rollout_success_in_doubt(
     condition: Condition, version: SecretVersion, swarm: SwarmView
 ) -> bool:
-    request = swarm.wishes.get(condition.name)
+    request = swarm.operator_requests.get(condition.name)
     rollback = request is not None and request.do == RequestCommand.ROLLBACK and not request.refused
     if must_wait_until_version_is_confirmed(version, swarm):
         return True  # some service's tasks have only exited with 0, which proves nothing
@@ -245,7 +245,7 @@ def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, 
             version.identity.version, leased.serial, leased.expires, leased.is_retiring_or_invalid
         )
         for version in versions
-        if (leased := version.leased) and leased.serial and not leased.ended
+        if (leased := version.leased) and leased.serial and not leased.gone_at
     )
 
 
@@ -264,10 +264,10 @@ def _is_former_version_no_longer_needed(
 ) -> bool:
     if version.leased:
         stays_valid = version.leased.unrevocable or not complete.identity.source.revokes
-        return bool(version.leased.ended or (version.leased.retiring and stays_valid))
+        return bool(version.leased.gone_at or (version.leased.retiring and stays_valid))
     if version.id in needed:
         return False
-    never_marked = version.outlived or version.identity.source != complete.identity.source
+    never_marked = version.is_lost_in_restore or version.identity.source != complete.identity.source
     return bool(version.unused) or never_marked
 
 
@@ -302,5 +302,5 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     if status is None:
         return False
     if status.phase == Phase.BAKING:
-        return any(change.record.back for change in status.changes)
+        return any(change.record.is_rollback for change in status.changes)
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)

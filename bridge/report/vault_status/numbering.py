@@ -40,7 +40,7 @@ class VaultNumbering:
         or Vault was restored.
         """
         identity, document = version.identity, self.document
-        if identity.is_hand_made or identity.source != self.source or version.outlived:
+        if identity.is_hand_made or identity.source != self.source or version.is_lost_in_restore:
             return True
         if self.source.leased:
             return False

@@ -131,7 +131,7 @@ def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Ob
     """
     if tasks := list(repeatedly_failing_tasks(newest, swarm, swarm.as_of)):
         names = _service_names(tasks, swarm)
-        until = timestamp(max(task.seen for task in tasks) + RECOVERY_PERIOD)
+        until = timestamp(max(task.state_at for task in tasks) + RECOVERY_PERIOD)
         yield Obstacle(f"tasks of {names} crashed repeatedly, and must stay up until {until}")
     elif tasks := list(tasks_that_may_hide_crashes_on(newest, swarm, swarm.as_of)):
         names = _service_names(tasks, swarm)
@@ -174,7 +174,7 @@ def former_version_obstacles(
     failures = [] if complete.leased else list(recent_failures_on(complete, swarm, swarm.as_of))
     if failures:
         names = _service_names(failures, swarm)
-        until = timestamp(max(task.seen for task in failures) + RECENT_FAILURE_SECONDS)
+        until = timestamp(max(task.state_at for task in failures) + RECENT_FAILURE_SECONDS)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
     yield from _obstacles_from_other_secrets(complete, former, swarm, configured)
 

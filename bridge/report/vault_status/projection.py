@@ -282,7 +282,7 @@ def _assemble_documents(
         if annotates and entry.status and entry.annotated:
             summaries[entry.annotated][name] = entry.status
     trees = tuple(
-        TreeEntry(_vault_path(tree.place), tree.name, tree.include, tree.exclude, tree.mirror_all)
+        TreeEntry(_vault_path(tree.folder), tree.name, tree.include, tree.exclude, tree.mirror_all)
         for tree in desired.trees
     )
     refused = {
@@ -684,12 +684,12 @@ def _credential_expiry(condition: Condition, now: float) -> float | None:
     lease = condition.running_lease
     if lease is None:
         return None
-    if condition.has_lost_credential and (lease.hard_end or now) > now:
+    if condition.has_lost_credential and (lease.max_expiry or now) > now:
         return None  # it has stopped working early, at an unknown time
     if lease.invalidated_by == InvalidatedBy.EXPIRY:
-        return lease.hard_end or lease.lease_ends
+        return lease.max_expiry or lease.lease_expires_at
     # Round down: each lookup gives a slightly different time, which would cause a write to Vault.
-    return lease.hard_end and lease.hard_end // 60 * 60
+    return lease.max_expiry and lease.max_expiry // 60 * 60
 
 
 def _timestamp_or_none(at: float | None) -> str | None:
@@ -701,4 +701,4 @@ def _as_write(version: SecretVersion) -> Version:
 
 
 def _vault_path(source: Source) -> str:
-    return f"{source.mount}/{source.place}"
+    return f"{source.mount}/{source.vault_path}"

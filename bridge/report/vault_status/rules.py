@@ -94,5 +94,7 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
             credential.
     """
     sources = desired.sources if requests else [secret.source for secret in desired.secrets]
-    trees = {f"{tree.place.mount}/metadata/{tree.place.place}*": True for tree in desired.trees}
+    trees = {
+        f"{tree.folder.mount}/metadata/{tree.folder.vault_path}*": True for tree in desired.trees
+    }
     return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}

@@ -291,7 +291,7 @@ def _trees_covering_path(path: str, index: Index) -> Iterator[tuple[Tree, str]]:
     """Yield each tree that covers a Vault path, with the secret name that it gives the path."""
     for entry in index.trees:
         tree = Tree(
-            place=KvPrefix("", "", ""),
+            folder=KvPrefix("", "", ""),
             content=Content(format=Format.JSON),
             name=entry.name,
             include=entry.include,

@@ -174,6 +174,8 @@ def _conflicts_with_pending_write(pending: _PendingWrite, action: Action) -> boo
         case _ if not isinstance(action, TendGeneration) or action.secret_id != running.secret_id:
             return False
         case _ if is_renewal(running) and is_renewal(action) and not pending.result.done():
-            return boot_clock() < pending.since + max(MIN_RENEWAL_RETRY_SECONDS, running.patience)
+            return boot_clock() < pending.since + max(
+                MIN_RENEWAL_RETRY_SECONDS, running.max_retry_delay
+            )
         case _:
             return True

@@ -225,38 +225,38 @@ class Vault:
         """Return whether ``lookup-self`` is allowed. If not, the token may also be dead."""
         return self.session.run_cancellable(self._login.may_lookup_self)
 
-    def read(self, source: Source, place: str, *, patient: bool = True) -> Json:
+    def read(self, source: Source, api_path: str, *, with_retries: bool = True) -> Json:
         """Return the ``data`` of an API path, for kinds of sources without a reader of their own.
 
         Args:
             source: The source to name in errors.
-            place: The API path without ``v1/``, as in policies.
-            patient: Whether to retry after transient errors.
+            api_path: The API path without ``v1/``, as in policies.
+            with_retries: Whether to retry after transient errors.
 
         Raises ``VaultRefused`` with ``PathMissing``, ``PermissionDenied``, ``MountMissing``,
         ``NamespaceMissing`` and ``VaultRefused``.
         """
         try:
-            return data_of(self.session.read(quote(place), patient=patient))
+            return data_of(self.session.read(quote(api_path), with_retries=with_retries))
         except HttpError as error:
-            raise error_for_response(error, source, place, "read") from None
+            raise error_for_response(error, source, api_path, "read") from None
 
-    def list_keys(self, source: Source, place: str) -> list[str]:
+    def list_keys(self, source: Source, api_path: str) -> list[str]:
         """Return the keys below an API path; otherwise like ``read``."""
         try:
-            return list(data_of(self.session.read(f"{quote(place)}?list=true"))["keys"])
+            return list(data_of(self.session.read(f"{quote(api_path)}?list=true"))["keys"])
         except HttpError as error:
-            raise error_for_response(error, source, place, "list") from None
+            raise error_for_response(error, source, api_path, "list") from None
 
-    def write(self, source: Source, place: str, body: Json) -> Json:
+    def write(self, source: Source, api_path: str, body: Json) -> Json:
         """Post once to an API path; otherwise like ``read``. Returns ``data``, which may be empty.
 
         If no answer comes, Vault may or may not have carried it out.
         """
         try:
-            answer = self.session.write(quote(place), body)
+            answer = self.session.write(quote(api_path), body)
         except HttpError as error:
-            raise error_for_response(error, source, place, "update") from None
+            raise error_for_response(error, source, api_path, "update") from None
         return data_of(answer) if isinstance(answer, dict) and answer.get("data") else {}
 
     def own_token(self) -> Json:

@@ -127,7 +127,7 @@ class KvDocumentStore:
                 ) from None
             folder, denied = Folder("", self._mount, path.rpartition("/")[0]), "permission denied"
             raise error_for_response(
-                error, folder, api_path, capability, denied=denied, asked=api_path
+                error, folder, api_path, capability, denied=denied, requested=api_path
             ) from None
         except PARSE_ERRORS:
             raise VaultUnreachable(

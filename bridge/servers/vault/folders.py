@@ -34,7 +34,7 @@ A read takes OpenBao 0.6 ms of CPU, a listed document 0.06 ms.
 """
 
 Read = Callable[[Mapping[str, Any]], Document]
-"""Parses a metadata document. Raises as ``Kind.look`` does if the document is malformed."""
+"""Parses a metadata document. Raises as ``Kind.read_metadata`` does if it is malformed."""
 
 
 class FolderMetadataLister:
@@ -47,7 +47,7 @@ class FolderMetadataLister:
         self._session = session
 
     def documents(
-        self, unit: ReadUnit, names: Sequence[str], read: Read, *, patient: bool = True
+        self, unit: ReadUnit, names: Sequence[str], read: Read, *, with_retries: bool = True
     ) -> Mapping[str, Document] | UnbatchedReason:
         """Return the listed documents of names in the unit's folder, or why listing is no use.
 
@@ -55,7 +55,7 @@ class FolderMetadataLister:
 
         Args:
             names: The requested names, in alphabetical order.
-            patient: Whether to retry after transient errors.
+            with_retries: Whether to retry after transient errors.
 
         Raises:
             VaultUnreachable: Vault gives no usable answer.
@@ -71,7 +71,7 @@ class FolderMetadataLister:
             limit = min(PAGE_SIZE, len(remaining) * (1 + MAX_UNWANTED_PER_NAME))
             api_path = f"{folder}/?list=true&limit={limit}&after={quote(after, safe='')}"
             try:
-                content = self._session.read_bytes(api_path, patient=patient)
+                content = self._session.read_bytes(api_path, with_retries=with_retries)
                 pages[api_path] = page = _parse_page(
                     content, remaining, read, unit.pages.get(api_path)
                 )
@@ -169,23 +169,23 @@ class PathLister:
         self._kv = kv
         self._scan_failed_at_login: dict[Prefix, int] = {}
 
-    def list_paths(self, prefix: Prefix, *, patient: bool = True) -> PathList:
+    def list_paths(self, prefix: Prefix, *, with_retries: bool = True) -> PathList:
         """Return the paths below a prefix.
 
         A folder that the bridge's token may not list is skipped, and reported in ``denied``.
 
         Args:
-            patient: Whether to retry after transient errors.
+            with_retries: Whether to retry after transient errors.
 
         Raises:
             VaultUnreachable: Vault gives no usable answer for one of the folders.
             LoginRefused: Vault does not accept the bridge's credential.
             VaultRefused: The prefix itself cannot be listed, or there is nothing below it.
         """
-        root = f"{prefix.mount}/metadata/{prefix.place}"
+        root = f"{prefix.mount}/metadata/{prefix.vault_path}"
         if self._scan_failed_at_login.get(prefix) != self._session.login.count:
             try:
-                scanned = scan_folder(self._session, root, retry=patient)
+                scanned = scan_folder(self._session, root, retry=with_retries)
             except (HttpError, NotVault):  # a gateway may block it; lists work too
                 self._scan_failed_at_login[prefix] = self._session.login.count
             else:
@@ -197,7 +197,7 @@ class PathLister:
         while folders:
             folder = folders.pop()
             try:
-                listing = list_folder(self._session, root + folder, retry=patient)
+                listing = list_folder(self._session, root + folder, retry=with_retries)
             except HttpError as error:
                 requests_sent += 1
                 if not folder:
@@ -214,7 +214,7 @@ class PathLister:
         return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
 
     def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
-        api_path = f"{prefix.mount}/metadata/{prefix.place}"
+        api_path = f"{prefix.mount}/metadata/{prefix.vault_path}"
         message = f"there is no path below {prefix} in Vault"
         hint = "write one, or correct `mount` and `prefix`"
         absent = VaultRefused(Reason.PATH_MISSING, message, hint=hint)

@@ -242,13 +242,13 @@ class Http:
         """Return hvac's API for a token."""
         return HvacAdapter(partial(self.request, token=token))
 
-    def get(self, place: str, token: str, *, write: bool = False) -> Any:
+    def get(self, api_path: str, token: str, *, write: bool = False) -> Any:
         """Send a GET request."""
-        return self.request("get", place, token=token, write=write)
+        return self.request("get", api_path, token=token, write=write)
 
-    def post(self, place: str, token: str, body: Json, *, write: bool = False) -> Any:
+    def post(self, api_path: str, token: str, body: Json, *, write: bool = False) -> Any:
         """Send a POST request."""
-        return self.request("post", place, body, token=token, write=write)
+        return self.request("post", api_path, body, token=token, write=write)
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""
@@ -299,7 +299,7 @@ class Http:
     def request(
         self,
         method: str,
-        place: str,
+        api_path: str,
         json: Json | None = None,
         *,
         token: str,
@@ -307,22 +307,24 @@ class Http:
         parse: bool = True,
     ) -> Any:
         """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
-        request = f"{method} {place}"
+        request = f"{method} {api_path}"
         if (held := self._limit.held.answer_if_too_early_to_resend(request)) is not None:
             raise HeldByControlGroup(held, prefix=self._prefix)
-        headers = self._headers(place, token)
+        headers = self._headers(api_path, token)
         if method == "patch":
             headers["Content-Type"] = "application/merge-patch+json"
         pauses = iter(STANDBY_RETRY_PAUSES if "X-Vault-Index" in headers else ())
         while True:
-            answer = self._send_within_rate_limit(method, f"v1/{place}", headers, json, write=write)
+            answer = self._send_within_rate_limit(
+                method, f"v1/{api_path}", headers, json, write=write
+            )
             if answer.status_code != HTTPStatus.TOO_MANY_REQUESTS:
-                self._limit.record_not_rate_limited(place)
+                self._limit.record_not_rate_limited(api_path)
             if answer.status_code < HTTPStatus.MULTIPLE_CHOICES:
                 self._limit.prefix_works = True
                 self._raise_if_held_by_control_group(request, answer, headers)
                 VAULT.add(RequestOutcome.DONE)
-                return self._parse_success(answer, place, write=write, parse=parse)
+                return self._parse_success(answer, api_path, write=write, parse=parse)
             refused = HttpError(answer, _json_or_none(answer), json, prefix=self._prefix)
             VAULT.add(
                 RequestOutcome.UNAVAILABLE if refused.is_transient else RequestOutcome.REFUSED
@@ -332,8 +334,10 @@ class Http:
             # In both cases nothing was done, so a write may be repeated too.
             if refused.is_standby_behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)
-            elif not (refused.rate_limited and self._limit.slow_down(place, refused.retry_after)):
-                raise self._translate_error_and_close_on_outage(refused, place, write=write)
+            elif not (
+                refused.rate_limited and self._limit.slow_down(api_path, refused.retry_after)
+            ):
+                raise self._translate_error_and_close_on_outage(refused, api_path, write=write)
 
     def _raise_if_held_by_control_group(
         self, request: str, answer: requests.Response, headers: dict[str, str]

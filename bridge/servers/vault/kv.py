@@ -30,18 +30,18 @@ class KvClient:
         self._session = session
         self._versioned_until: dict[str, float] = {}
 
-    def metadata(self, path: Source, *, patient: bool = True) -> Json:
+    def metadata(self, path: Source, *, with_retries: bool = True) -> Json:
         """Read the metadata document of a KV v2 path: its versions, no values.
 
         Args:
-            patient: Whether to retry after transient errors.
+            with_retries: Whether to retry after transient errors.
 
         Raises ``VaultRefused`` with the reasons ``PathMissing``, ``PermissionDenied``, ``NotKvV2``,
         ``MountMissing``, ``NamespaceMissing`` and ``VaultRefused``.
         """
-        api = self._session.reads if patient else self._session.reads_without_retry
+        api = self._session.reads if with_retries else self._session.reads_without_retry
         try:
-            answer = api.kv.read_secret_metadata(path.place, path.mount)
+            answer = api.kv.read_secret_metadata(path.vault_path, path.mount)
         except HttpError as error:
             raise self._error_for_failed_read(error, path, "metadata") from None
         return data_of(answer)
@@ -53,7 +53,7 @@ class KvClient:
         """
         read = self._session.reads.kv.read_secret_version
         try:
-            answer = read(path.place, version, path.mount, raise_on_deleted_version=True)
+            answer = read(path.vault_path, version, path.mount, raise_on_deleted_version=True)
         except HttpError as error:
             if error.not_found and (error.body or {}).get("data"):
                 raise VaultRefused(
@@ -73,7 +73,7 @@ class KvClient:
 
         Raises ``VaultRefused`` with the reason ``PermissionDenied``.
         """
-        api_path = f"{quote(path.mount)}/subkeys/{quote(path.place)}?version={version}&depth=2"
+        api_path = f"{quote(path.mount)}/subkeys/{quote(path.vault_path)}?version={version}&depth=2"
         try:  # hvac has no method for it
             subkeys = data_of(self._session.read(api_path)).get("subkeys")
         except HttpError as error:
@@ -94,7 +94,7 @@ class KvClient:
             part: The endpoint that was requested: ``metadata`` or ``data``.
         """
         if error.forbidden:
-            grant = f'grant `read` on "{path.mount}/{part}/{path.place}"'
+            grant = f'grant `read` on "{path.mount}/{part}/{path.vault_path}"'
             return VaultRefused(
                 Reason.PERMISSION_DENIED,
                 f"the bridge's token may not read {path}",
@@ -114,7 +114,7 @@ class KvClient:
         """Return an error if the path's engine is known not to be KV version 2."""
         if boot_clock() < self._versioned_until.get(path.mount, 0.0):
             return None
-        api_path = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.place)}"
+        api_path = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.vault_path)}"
         try:
             mount = data_of(self._session.http.get(api_path, self._session.token()))
         except (HttpError, VaultError):
@@ -142,7 +142,7 @@ class KvClient:
                 self._session.reads_without_retry.kv.read_secret_metadata(shorter, mount)
             except (HttpError, VaultError):
                 continue
-            keys = {"mount": (path.mount, mount), "path": (path.place, shorter)}
+            keys = {"mount": (path.mount, mount), "path": (path.vault_path, shorter)}
             corrections = (f"`{key}: {new}`" for key, (old, new) in keys.items() if new != old)
             return (
                 f"write {' and '.join(corrections)}, which is there: a path has neither"
@@ -158,8 +158,8 @@ def _possible_path_corrections(path: Source) -> Iterator[tuple[str, str]]:
     """Yield variants of mount and path without API segments or a repeated mount name."""
     base, _, last = path.mount.rpartition("/")
     for mount in (base if last in _API_SEGMENTS else "", path.mount):
-        rest = path.place.removeprefix("v1/").removeprefix(f"{mount}/")
+        rest = path.vault_path.removeprefix("v1/").removeprefix(f"{mount}/")
         first, _, below = rest.partition("/")
         for candidate in (below if first in _API_SEGMENTS else "", rest):
-            if mount and candidate and (mount, candidate) != (path.mount, path.place):
+            if mount and candidate and (mount, candidate) != (path.mount, path.vault_path):
                 yield mount, candidate

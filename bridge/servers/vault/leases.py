@@ -102,12 +102,12 @@ class Leases:
 
     # --- roles -----------------------------------------------------------------------------------
 
-    def role(self, role: Source, *, patient: bool = True) -> RoleDocument:
+    def role(self, role: Source, *, with_retries: bool = True) -> RoleDocument:
         """Read the lease durations of a dynamic role; by default they are the mount's, or Vault's.
 
         Raises ``VaultRefused`` with ``RoleMissing``, ``PermissionDenied`` and ``MountMissing``.
         """
-        return self.roles.lifetimes(role, patient=patient)
+        return self.roles.lifetimes(role, with_retries=with_retries)
 
     # --- a new credential ------------------------------------------------------------------------
 
@@ -226,7 +226,9 @@ class Leases:
 
     def _request_credential(self, role: Source, token: str) -> Any:
         http, (method, data) = self._session.http, role.request
-        api_path = quote(f"{role.mount}/{role.place}")  # of any engine, so no method of hvac's fits
+        api_path = quote(
+            f"{role.mount}/{role.vault_path}"
+        )  # of any engine, so no method of hvac's fits
         if method == "GET":
             query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in data.items()}
             return http.get(

@@ -64,7 +64,7 @@ def scan_folder(session: Session, folder: str, *, retry: bool) -> list[str]:
 
 
 def _request_names_in_folder(session: Session, folder: str, query: str, retry: bool) -> list[str]:
-    names = data_of(session.read(f"{quote(folder)}?{query}", patient=retry)).get("keys", [])
+    names = data_of(session.read(f"{quote(folder)}?{query}", with_retries=retry)).get("keys", [])
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise VaultUnreachable(f"Vault's list of {folder} is not understood")
     return names

@@ -31,11 +31,11 @@ class Roles:
         self._tunings: dict[tuple[str, RoleDocument], tuple[float, RoleDocument]] = {}
         self._no_namespaces: set[str] = set()
 
-    def definition(self, role: Source, *, patient: bool = True) -> Json:
+    def definition(self, role: Source, *, with_retries: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
         api_path = f"{role.mount}/roles/{role.role_name}"
         try:
-            return data_of(self._session.read(quote(api_path), patient=patient))
+            return data_of(self._session.read(quote(api_path), with_retries=with_retries))
         except HttpError as error:
             message = f"there is no role {role.role_name} in {role.mount}/"
             denied = f"the bridge's token may not read the role of {role}"
@@ -44,24 +44,24 @@ class Roles:
                 error, role, api_path, "read", denied=denied, absent=absent
             ) from None
 
-    def lifetimes(self, role: Source, *, patient: bool = True) -> RoleDocument:
+    def lifetimes(self, role: Source, *, with_retries: bool = True) -> RoleDocument:
         """Read the TTLs that Vault applies: it caps those of the role at the mount's maximum."""
-        data = self.definition(role, patient=patient)
+        data = self.definition(role, with_retries=with_retries)
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
-        self.require_role_in_bridge_namespace(role, retry=patient)
-        mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=patient)
+        self.require_role_in_bridge_namespace(role, retry=with_retries)
+        mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=with_retries)
         return _role_ttls_capped_by_mount(mount, role, data)
 
     def require_role_in_bridge_namespace(self, role: Source, *, retry: bool) -> None:
         """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
-        first, *rest = f"{role.mount}/{role.place}".split("/")
+        first, *rest = f"{role.mount}/{role.vault_path}".split("/")
         if len(rest) < len(("mount", "creds", "role")) or first in self._no_namespaces:
             return
         mounts: Json = {}
         with suppress(HttpError, NotVault):  # only a namespace has a `sys/` of its own
             api_path = f"{quote(first)}/sys/internal/ui/mounts"
-            mounts = data_of(self._session.read(api_path, patient=retry))
+            mounts = data_of(self._session.read(api_path, with_retries=retry))
         if "secret" not in mounts:
             self._no_namespaces.add(first)
             return
@@ -72,32 +72,32 @@ class Roles:
         )
 
     def capped_ttls(
-        self, role: Source, api_path: str, data: Json, *, patient: bool
+        self, role: Source, api_path: str, data: Json, *, with_retries: bool
     ) -> RoleDocument:
         """Return the TTLs in a role's definition, capped by those of its mount."""
         mount, folder, name = api_path.rsplit("/", 2)
         return _role_ttls_capped_by_mount(
-            self.effective_ttls(mount, f"{folder}/{name}", retry=patient), role, data
+            self.effective_ttls(mount, f"{folder}/{name}", retry=with_retries), role, data
         )
 
-    def find(self, role: Source, api_path: str, *, patient: bool) -> Json | None:
+    def find(self, role: Source, api_path: str, *, with_retries: bool) -> Json | None:
         """Read a role at an API path; None if the engine keeps no roles there."""
         try:
-            return data_of(self._session.read(quote(api_path), patient=patient))
+            return data_of(self._session.read(quote(api_path), with_retries=with_retries))
         except HttpError as error:
             if error.status == HTTPStatus.METHOD_NOT_ALLOWED or _is_unknown_api_path(error):
                 return None
             absent = VaultRefused(Reason.ROLE_MISSING, f"there is no role at {api_path}")
             raise error_for_response(error, role, api_path, "read", absent=absent) from None
 
-    def issuing_http_methods(self, role: Source, *, patient: bool = True) -> frozenset[str]:
+    def issuing_http_methods(self, role: Source, *, with_retries: bool = True) -> frozenset[str]:
         """Return the HTTP methods of the path that issues credentials; empty if Vault omits them.
 
         This is `vault path-help`, which any token may request, and which issues nothing.
         """
-        api_path = f"{role.mount}/{role.place}"
+        api_path = f"{role.mount}/{role.vault_path}"
         try:
-            answer = self._session.read(f"{quote(api_path)}?help=1", patient=patient)
+            answer = self._session.read(f"{quote(api_path)}?help=1", with_retries=with_retries)
         except HttpError as error:
             if not _is_unknown_api_path(error):
                 raise error_for_response(error, role, api_path, "read") from None
@@ -122,7 +122,7 @@ class Roles:
         # reports the server's TTLs and OpenBao 0. If a gateway blocks it, the last answer counts.
         path = f"{mount}/{below}"
         with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
-            answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", patient=retry)
+            answer = self._session.read(f"sys/internal/ui/mounts/{quote(path)}", with_retries=retry)
             self._mounts[path] = _ttls_from_mount_tuning(data_of(answer)["config"])
         own = self._mounts.get(path, RoleDocument(0.0, 0.0))
         if own.default_ttl and own.max_ttl:
@@ -131,7 +131,7 @@ class Roles:
         due, ttls = self._tunings.get((mount, own), (now, own))
         if due <= now:
             with suppress(HttpError, NotVault, KeyError, TypeError, ValueError):
-                answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", patient=retry)
+                answer = self._session.read(f"sys/mounts/{quote(mount)}/tune", with_retries=retry)
                 ttls = _ttls_from_mount_tuning(data_of(answer))
             self._tunings[mount, own] = now + _SERVER_TTL_CACHE_SECONDS, ttls
         return ttls
@@ -150,7 +150,7 @@ def _role_ttls_capped_by_mount(mount: RoleDocument, role: Source, data: Json) ->
     max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
     default_ttl = min(default_ttl or mount.default_ttl or VAULT_DEFAULT_MAX_TTL, max_ttl)
     location = where_role_keeps_database_users(data)
-    return RoleDocument(default_ttl, max_ttl, user_place=location.write() if location else "")
+    return RoleDocument(default_ttl, max_ttl, user_location=location.write() if location else "")
 
 
 def _is_unknown_api_path(error: HttpError) -> bool:

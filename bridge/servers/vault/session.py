@@ -49,13 +49,13 @@ class Session:
         self.writes = HvacAdapter(partial(self._send, write=True))
         self.paged_folders: set[str] = set()
 
-    def read(self, api_path: str, *, patient: bool = True) -> Any:
-        """Read any API path; if ``patient``, retry after transient errors."""
-        return self._send("get", api_path, retry=patient)
+    def read(self, api_path: str, *, with_retries: bool = True) -> Any:
+        """Read any API path; if ``with_retries``, retry after transient errors."""
+        return self._send("get", api_path, retry=with_retries)
 
-    def read_bytes(self, api_path: str, *, patient: bool = True) -> bytes:
+    def read_bytes(self, api_path: str, *, with_retries: bool = True) -> bytes:
         """Read, and return the unparsed answer."""
-        return bytes(self._send("get", api_path, retry=patient, parse=False))
+        return bytes(self._send("get", api_path, retry=with_retries, parse=False))
 
     def write(self, api_path: str, body: Json) -> Any:
         """Post once. After a 403 nothing was done, so a dead token is replaced here too."""
@@ -218,7 +218,7 @@ def error_for_response(
     *,
     denied: str = "",
     absent: VaultRefused | None = None,
-    asked: object = None,
+    requested: object = None,
 ) -> VaultError:
     """Return the error for an answer that is not a success, for paths of any engine.
 
@@ -227,7 +227,7 @@ def error_for_response(
         capability: The capability that the bridge's token needs there.
         denied: The message for a 403; by default, that the token may not use the path.
         absent: The error for a 404; by default, that there is nothing at the path.
-        asked: The requested object to name in the message, if not the whole source.
+        requested: The requested object to name in the message, if not the whole source.
     """
     if error.forbidden:
         return VaultRefused(
@@ -242,7 +242,7 @@ def error_for_response(
             or absent
             or VaultRefused(Reason.PATH_MISSING, not_found)
         )
-    message = f"Vault answered {error.text} for {asked or source}"
+    message = f"Vault answered {error.text} for {requested or source}"
     return VaultRefused(Reason.VAULT_REFUSED, message, hint=refusal_remedy(error))
 
 

@@ -43,17 +43,17 @@ class StaticRoleClient:
         self._deadlines: dict[tuple[str, str], tuple[Json, float]] = {}
         """By mount and role: the role's last definition, and its next scheduled rotation."""
 
-    def roles(self, source: RoleSet, *, patient: bool = True) -> StaticDocument:
+    def roles(self, source: RoleSet, *, with_retries: bool = True) -> StaticDocument:
         """Read when each role was rotated."""
         return StaticDocument(
-            {role: self.role(source, role, patient=patient) for role in source.roles}
+            {role: self.role(source, role, with_retries=with_retries) for role in source.roles}
         )
 
-    def role(self, source: RoleSet, role: str, *, patient: bool = True) -> StaticRole:
+    def role(self, source: RoleSet, role: str, *, with_retries: bool = True) -> StaticRole:
         """Read when one role was rotated, and when Vault rotates it by itself."""
-        data = self.definition(source, role, patient=patient)
+        data = self.definition(source, role, with_retries=with_retries)
         try:
-            scheduled = self._next_scheduled_rotation(source, role, data, retry=patient)
+            scheduled = self._next_scheduled_rotation(source, role, data, retry=with_retries)
             return StaticRole(
                 _last_rotation_time(data),
                 float(data.get("rotation_period") or 0),
@@ -63,9 +63,9 @@ class StaticRoleClient:
         except (KeyError, TypeError, ValueError):
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
 
-    def definition(self, source: RoleSet, role: str, *, patient: bool = True) -> Json:
+    def definition(self, source: RoleSet, role: str, *, with_retries: bool = True) -> Json:
         """Read a role as it was written, with its statements."""
-        return self._read(source, "static-roles", role, retry=patient)
+        return self._read(source, "static-roles", role, retry=with_retries)
 
     def _next_scheduled_rotation(
         self, source: RoleSet, role: str, data: Json, *, retry: bool
@@ -90,7 +90,7 @@ class StaticRoleClient:
     def _read(self, source: RoleSet, endpoint: str, role: str, *, retry: bool = True) -> Json:
         api_path = f"{source.mount}/{endpoint}/{role}"
         try:
-            return data_of(self._session.read(quote(api_path), patient=retry))
+            return data_of(self._session.read(quote(api_path), with_retries=retry))
         except HttpError as error:
             raise _error_for_static_role_request(error, source, role, api_path) from None
 
@@ -136,4 +136,4 @@ def _error_for_static_role_request(
     absent = VaultRefused(Reason.ROLE_MISSING, message)
     if _UNKNOWN_ROLE.search(error.text) and not error.forbidden:
         return missing_mount_error(error, source) or absent
-    return error_for_response(error, source, api_path, capability, absent=absent, asked=role)
+    return error_for_response(error, source, api_path, capability, absent=absent, requested=role)

@@ -60,23 +60,23 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
     """A leased source: each generation is a credential of its own, with a lease."""
 
     describes: ClassVar[str] = "A dynamic role of the database engine: the bridge owns the leases."
-    noun: ClassVar[type[Source]] = DatabaseRole
+    source_type: ClassVar[type[Source]] = DatabaseRole
     section: ClassVar[type[Model]] = DatabaseSection
 
     def source(self, section: DatabaseSection, namespace: str) -> DatabaseRole:
         """Return the role."""
         return DatabaseRole(namespace, section.mount, section.role)
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a login that cannot create custody tokens."""
         yield from credential_content_config_errors(name, secret)
-        yield from super().mistakes(name, secret, document)
+        yield from super().config_errors(name, secret, document)
 
-    def look(self, vault: Vault, source: DatabaseRole, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: DatabaseRole, *, with_retries: bool) -> Document:
         """Return the role's lease durations."""
-        return vault.leases.role(source, patient=patient)
+        return vault.leases.role(source, with_retries=with_retries)
 
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
@@ -85,11 +85,11 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         return (role_rule, policy_rule_to_read_mount_ttls(source))
 
     def check(
-        self, vault: Vault, source: DatabaseRole, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: DatabaseRole, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report on the lifetime and revocation of leases, and on incomplete logins."""
         del now
-        if not isinstance(seen, RoleDocument):
+        if not isinstance(document, RoleDocument):
             return
         yield from check_username_and_password(source, desired)
         try:
@@ -100,7 +100,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
             return
 
         where = config_keys_of(source, desired) or str(source)
-        role = seen
+        role = document
         cap = ""
         # Of equal limits the message names the last one here, which is the mount's.
         for limit in reversed(limits):
@@ -116,7 +116,7 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
                 )
         yield from check_role_ttls(source, role, desired, cap)
         yield from check_mongodb_revocation_database(
-            source, UserLocation.read(seen.user_place), where
+            source, UserLocation.read(document.user_location), where
         )
         yield from check_revocation_statements(source, definition, where)
 

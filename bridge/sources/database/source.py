@@ -28,12 +28,12 @@ class DatabaseRole(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The API path that creates its credentials."""
         return f"creds/{self.role}"
 
     @property
-    def ui_place(self) -> tuple[str, str]:
+    def ui_page(self) -> tuple[str, str]:
         """The role's page."""
         return f"show/role/{self.role}", "type=dynamic"
 

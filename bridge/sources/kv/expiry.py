@@ -28,7 +28,7 @@ def deletion_warning(source: Source, version: int, deleted_at: float) -> str:
         "undelete",
         *namespace,
         f"-versions={version}",
-        f"{source.mount}/{source.place}",
+        f"{source.mount}/{source.vault_path}",
     )
     return (
         f"Vault deletes version {version} of {source} at {timestamp(deleted_at)}, because of"

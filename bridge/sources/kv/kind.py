@@ -57,7 +57,7 @@ class Kv(Kind[KvPath, KvSection]):
     """A versioned source: each new version of the path is mirrored and rolled out."""
 
     describes: ClassVar[str] = "A path of a KV v2 engine: each new version is rolled out."
-    noun: ClassVar[type[Source]] = KvPath
+    source_type: ClassVar[type[Source]] = KvPath
     section: ClassVar[type[Model]] = KvSection
 
     def source(self, section: KvSection, namespace: str) -> KvPath:
@@ -75,7 +75,7 @@ class Kv(Kind[KvPath, KvSection]):
             "lease": KvLease(lease.id_field, lease.accessor_field, role),
         }
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in ``field``, ``decode``, ``template`` and the pipeline's ``lease``."""
@@ -107,18 +107,22 @@ class Kv(Kind[KvPath, KvSection]):
             )
             yield ("secrets", name, "kv", "lease"), message
 
-    def look(self, vault: Vault, source: KvPath, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: KvPath, *, with_retries: bool) -> Document:
         """Return the path's versions, from its metadata: no value is read."""
-        return parse_kv_metadata(vault.kv.metadata(source, patient=patient))
+        return parse_kv_metadata(vault.kv.metadata(source, with_retries=with_retries))
 
     def folder(self, source: KvPath) -> Folder:
         """Return the folder of the path; OpenBao can list the metadata of the whole folder."""
         return Folder(source.namespace, source.mount, source.path.rpartition("/")[0])
 
-    def look_together(self, vault: Vault, unit: ReadUnit, *, patient: bool) -> BatchResult:
+    def read_metadata_together(
+        self, vault: Vault, unit: ReadUnit, *, with_retries: bool
+    ) -> BatchResult:
         """Return the versions of several paths of one folder."""
-        names = {source.place.rpartition("/")[2]: source for source in unit}
-        documents = vault.folders.documents(unit, tuple(names), parse_kv_metadata, patient=patient)
+        names = {source.vault_path.rpartition("/")[2]: source for source in unit}
+        documents = vault.folders.documents(
+            unit, tuple(names), parse_kv_metadata, with_retries=with_retries
+        )
         if isinstance(documents, UnbatchedReason):
             return documents
         return {names[name]: document for name, document in documents.items()}
@@ -177,16 +181,16 @@ class Kv(Kind[KvPath, KvSection]):
         return (Rule(data, ("create", "update"), "write a version"),)
 
     def check(
-        self, vault: Vault, source: KvPath, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: KvPath, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report the version that would be mirrored, and whether it may be read."""
         where = config_keys_of(source, desired)
-        _, current = source.current(seen, now)
+        _, current = source.current(document, now)
         if current is None or not where:
             return
         if isinstance(current, Identity):
             yield Finding(Level.OK, where, f"{source} is at version {current.version}")
-            if warning := warning_if_deletion_is_scheduled(source, seen, now):
+            if warning := warning_if_deletion_is_scheduled(source, document, now):
                 yield Finding(Level.WARNING, where, warning)
         else:
             reason, message = current
@@ -232,21 +236,21 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
     """The paths below a prefix, each of which is a source of the kind ``Kv``."""
 
     describes: ClassVar[str] = "A folder of a KV v2 engine: each path below it is a secret."
-    noun: ClassVar[type[Source]] = KvPrefix
+    source_type: ClassVar[type[Source]] = KvPrefix
     section: ClassVar[type[Model]] = KvTreeSection
 
     def source(self, section: KvTreeSection, namespace: str) -> KvPrefix:
         """Return the KV folder that a section names."""
         return KvPrefix(namespace, section.mount, section.prefix)
 
-    def look(self, vault: Vault, source: KvPrefix, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: KvPrefix, *, with_retries: bool) -> Document:
         """Return the names of the existing paths."""
-        return vault.lists.list_paths(source, patient=patient)
+        return vault.lists.list_paths(source, with_retries=with_retries)
 
     def rules(self, source: KvPrefix) -> tuple[Rule, ...]:
         """Return the rules to list the folder, and to watch and read the paths in it."""
         metadata, data, detailed = (
-            f"{source.mount}/{part}/{source.place}*"
+            f"{source.mount}/{part}/{source.vault_path}*"
             for part in ("metadata", "data", "detailed-metadata")
         )
         return (
@@ -260,16 +264,16 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
         )
 
     def check(
-        self, vault: Vault, source: KvPrefix, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: KvPrefix, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report how many paths each tree has, and whether they may be read."""
-        if not isinstance(seen, PathList):
+        if not isinstance(document, PathList):
             return
         for number, tree in enumerate(desired.trees):
-            if tree.place == source:
-                paths = [path for path in seen.paths if tree.includes(path)]
+            if tree.folder == source:
+                paths = [path for path in document.paths if tree.includes(path)]
                 yield from _check_tree_size_and_permissions(
-                    vault, tree, f"trees.{number}", paths, seen
+                    vault, tree, f"trees.{number}", paths, document
                 )
                 if paths:
                     yield from _check_delete_version_after(
@@ -300,19 +304,21 @@ def _check_tree_size_and_permissions(
     """
     count = f"{len(paths)} path{'s' * (len(paths) != 1)}"
     if len(paths) > tree.max_secrets:
-        message = f"{Reason.TOO_MANY_SECRETS}: {count} below {tree.place}, and `max_secrets` is"
+        message = f"{Reason.TOO_MANY_SECRETS}: {count} below {tree.folder}, and `max_secrets` is"
         yield Finding(Level.ERROR, where, f"{message} {tree.max_secrets}", Exit.HELD)
     else:
         cost = f", listed by {listing.requests} requests" if listing.requests > 1 else ""
         example = (
-            f"; {tree.place.below(paths[0])} becomes {tree.name_of(paths[0])}" if paths else ""
+            f"; {tree.folder.below(paths[0])} becomes {tree.name_of(paths[0])}" if paths else ""
         )
-        yield Finding(Level.OK, where, f"{count} below {tree.place}{cost}{example}")
+        yield Finding(Level.OK, where, f"{count} below {tree.folder}{cost}{example}")
     for folder in listing.denied:
-        message = f"the bridge's token may not list {tree.place}{folder}, so nothing in it is found"
+        message = (
+            f"the bridge's token may not list {tree.folder}{folder}, so nothing in it is found"
+        )
         yield Finding(Level.WARNING, where, message)
     if paths:
-        first = tree.place.below(paths[0])
+        first = tree.folder.below(paths[0])
         assert isinstance(first, KvPath)  # noqa: S101 - narrows the type
         _, read = Kv().rules(first)
         yield from check_permission_to_read_values(vault, first, read, where)

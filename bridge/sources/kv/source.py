@@ -32,12 +32,12 @@ class KvPath(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The path below the mount."""
         return self.path
 
     @property
-    def ui_place(self) -> tuple[str, str]:
+    def ui_page(self) -> tuple[str, str]:
         """The path's page, which shows a value only to users who may read it."""
         return f"show/{self.path}", ""
 
@@ -108,10 +108,12 @@ class KvPath(Source):
         return Deletion.NONE
 
     def inferred(
-        self, mirrors: Sequence[StoredVersion], refused: Identity | None
+        self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Infer the path's metadata from the mirrored versions and the refused one."""
-        identities = [m.identity for m in mirrors if not (m.outlived or m.identity.is_hand_made)]
+        identities = [
+            m.identity for m in mirrored if not (m.is_lost_in_restore or m.identity.is_hand_made)
+        ]
         if refused and refused.source == self:
             identities.append(refused)
         if not identities:
@@ -160,7 +162,7 @@ class KvPrefix(Prefix):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The folder with a trailing slash; empty for the whole mount."""
         return f"{self.prefix}/" if self.prefix else ""
 
@@ -177,12 +179,12 @@ class KvPrefix(Prefix):
 
     def below(self, path: str) -> KvPath:
         """Return the source for a path relative to this folder."""
-        return KvPath(self.namespace, self.mount, f"{self.place}{path}")
+        return KvPath(self.namespace, self.mount, f"{self.vault_path}{path}")
 
     def path_of(self, source: Source) -> str | None:
         """Return a source's path relative to this folder; None if it lies outside."""
-        if not isinstance(source, KvPath) or not source.path.startswith(self.place):
+        if not isinstance(source, KvPath) or not source.path.startswith(self.vault_path):
             return None
         if (source.namespace, source.mount) != (self.namespace, self.mount):
             return None
-        return source.path.removeprefix(self.place)
+        return source.path.removeprefix(self.vault_path)

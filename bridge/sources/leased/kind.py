@@ -74,7 +74,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
     """A leased source of which only the request is known, and not the fields of the answer."""
 
     describes: ClassVar[str] = "A path of any secrets engine that issues leased credentials."
-    noun: ClassVar[type[Source]] = LeasedPath
+    source_type: ClassVar[type[Source]] = LeasedPath
     section: ClassVar[type[Model]] = LeasedSection
 
     def source(self, section: LeasedSection, namespace: str) -> LeasedPath:
@@ -90,13 +90,13 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             ready_after=section.ready_after,
         )
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys and the login, and for parameters unfit for a GET."""
         yield from credential_content_config_errors(name, secret, fields=())
         yield from misplaced_precheck_errors(name, secret)
-        yield from super().mistakes(name, secret, document)
+        yield from super().config_errors(name, secret, document)
         section = as_mapping(secret.get(self.key))
         if _uppercase_if_string(section.get("method", "GET")) == "GET":
             message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
@@ -104,23 +104,25 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
                 if not isinstance(value, str | int | float):
                     yield ("secrets", name, self.key, "data", key), message
 
-    def look(self, vault: Vault, source: LeasedPath, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: LeasedPath, *, with_retries: bool) -> Document:
         """Return the role's lease durations, if the engine has roles and keeps them there."""
         roles = vault.leases.roles
-        roles.require_role_in_bridge_namespace(source, retry=patient)
+        roles.require_role_in_bridge_namespace(source, retry=with_retries)
         for api_path in source.role_paths:
-            role = roles.find(source, api_path, patient=patient)
+            role = roles.find(source, api_path, with_retries=with_retries)
             if role is None:
                 continue
             has_ttls = all(
                 isinstance(role.get(key), int | float) for key in ("default_ttl", "max_ttl")
             )
             return (
-                roles.capped_ttls(source, api_path, role, patient=patient)
+                roles.capped_ttls(source, api_path, role, with_retries=with_retries)
                 if has_ttls
                 else _UNKNOWN_TTLS
             )
-        roles.issuing_http_methods(source, patient=patient)  # raises if nothing serves the path
+        roles.issuing_http_methods(
+            source, with_retries=with_retries
+        )  # raises if nothing serves the path
         return _UNKNOWN_TTLS
 
     def accept(self, vault: Vault, source: Source, issued: IssuedCredential) -> NewCredential:
@@ -144,7 +146,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         return (*rules, policy_rule_to_read_mount_ttls(source)) if rules else ()
 
     def check(
-        self, vault: Vault, source: LeasedPath, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: LeasedPath, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
         del now
@@ -165,9 +167,9 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             yield Finding(Level.ERROR, where, message, Exit.HELD)
             return
         unknown = "whether it accepts the request and has the fields that are used"
-        if isinstance(seen, RoleDocument) and seen != _UNKNOWN_TTLS:
-            yield from check_role_ttls(source, seen, desired)
-            location = UserLocation.read(seen.user_place)
+        if isinstance(document, RoleDocument) and document != _UNKNOWN_TTLS:
+            yield from check_role_ttls(source, document, desired)
+            location = UserLocation.read(document.user_location)
             yield from check_mongodb_revocation_database(source, location, where)
             if location and location.may_keep_users:
                 yield finding_for_revocation_that_keeps_users(source, Revocation(), where)

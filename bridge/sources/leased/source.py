@@ -45,7 +45,7 @@ class LeasedPath(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The API path that creates its credentials."""
         return self.endpoint
 

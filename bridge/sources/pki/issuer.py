@@ -38,14 +38,14 @@ It saves a search of the mount, and keeps the chain of an issuer that is deleted
 
 
 def read_issuer_with_chain(
-    vault: Vault, source: PkiRole, reference: str, *, patient: bool
+    vault: Vault, source: PkiRole, reference: str, *, with_retries: bool
 ) -> IssuerDocument:
     """Read an issuer with its chain. Raises as ``Vault`` does."""
-    entry = vault.read(source, f"{source.mount}/issuer/{reference}", patient=patient)
+    entry = vault.read(source, f"{source.mount}/issuer/{reference}", with_retries=with_retries)
     path = _parse_and_cache_issuer_chain(entry, source, reference)
     signer, first_to_expire = path[0], min(path, key=chain.not_after)
     revoked = (
-        signer if entry.get("revoked") else _revoked_issuer(vault, source, path, retry=patient)
+        signer if entry.get("revoked") else _revoked_issuer(vault, source, path, retry=with_retries)
     )
     certificates = [chain.parse_certificate(pem) for pem in entry.get("ca_chain") or ()] or [signer]
     return IssuerDocument(
@@ -77,13 +77,13 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
             references = vault.list_keys(source, f"{source.mount}/issuers")
         for reference in references:
             with suppress(VaultRefused):
-                entry = vault.read(source, f"{source.mount}/issuer/{reference}", patient=True)
+                entry = vault.read(source, f"{source.mount}/issuer/{reference}", with_retries=True)
                 _parse_and_cache_issuer_chain(entry, source, reference)
     issuer = _CACHED_ISSUERS.get(key)
     if issuer is None:
         return None
     with suppress(VaultRefused):
-        document = read_issuer_with_chain(vault, source, issuer.reference, patient=True)
+        document = read_issuer_with_chain(vault, source, issuer.reference, with_retries=True)
         if document.issuer == fingerprint:
             return document.revoked or None
     # It was deleted, or imported again under another id. Its parent still knows of a revocation.
@@ -116,7 +116,7 @@ def _revoked_issuer(
         for issuer in path:
             with suppress(VaultRefused, NotVault):  # no such certificate there, or no such mount
                 api_path = f"{mount}/cert/{chain.serial(issuer)}"
-                stored = vault.read(source, api_path, patient=retry)
+                stored = vault.read(source, api_path, with_retries=retry)
                 if (
                     stored.get("revocation_time")
                     and chain.parse_certificate(stored["certificate"]) == issuer

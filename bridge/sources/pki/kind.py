@@ -97,7 +97,7 @@ class Pki(Kind[PkiRole, PkiSection]):
     """A leased source without leases: each generation is a certificate with its private key."""
 
     describes: ClassVar[str] = "A certificate from the PKI engine, renewed before it expires."
-    noun: ClassVar[type[Source]] = PkiRole
+    source_type: ClassVar[type[Source]] = PkiRole
     section: ClassVar[type[Model]] = PkiSection
 
     def source(self, section: PkiSection, namespace: str) -> PkiRole:
@@ -117,7 +117,7 @@ class Pki(Kind[PkiRole, PkiSection]):
             issuer_ref=section.issuer_ref or "",
         )
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a certificate without any name."""
@@ -129,9 +129,9 @@ class Pki(Kind[PkiRole, PkiSection]):
         yield from credential_content_config_errors(name, secret, FIELDS)
         yield from misplaced_precheck_errors(name, secret)
 
-    def look(self, vault: Vault, source: PkiRole, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: PkiRole, *, with_retries: bool) -> Document:
         """Return the role's issuer."""
-        return requests.read_signing_issuer(vault, source, patient=patient)
+        return requests.read_signing_issuer(vault, source, with_retries=with_retries)
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
@@ -180,16 +180,16 @@ class Pki(Kind[PkiRole, PkiSection]):
             Rule(f"{mount}/roles/{source.role}", ("read",), "see which issuer signs"),
             # All issuers, since a certificate in use may be that of a former one.
             Rule(f"{mount}/issuer/*", ("read",), "see whether the issuer is revoked", glob=True),
-            Rule(f"{mount}/{source.place}", ("update",), "issue a certificate", PARAMETERS),
+            Rule(f"{mount}/{source.vault_path}", ("update",), "issue a certificate", PARAMETERS),
             *((revoke,) if source.revoke else ()),
             policy_rule_to_read_mount_ttls(source),
         )
 
     def check(
-        self, vault: Vault, source: PkiRole, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: PkiRole, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report whatever would keep a certificate from being issued, accepted or renewed."""
-        if not isinstance(seen, IssuerDocument):
+        if not isinstance(document, IssuerDocument):
             return
         where = config_keys_of(source, desired)
         optional = policy_rule_to_read_mount_ttls(source)  # a role may set both TTLs itself
@@ -209,4 +209,6 @@ class Pki(Kind[PkiRole, PkiSection]):
         yield from check_new_certificate_would_be_valid(
             role, certificate_lifetime(source, limits), vault_ahead, where, now
         )
-        yield from check_certificate_lifetime(source, limits, seen, desired, now, is_known=is_known)
+        yield from check_certificate_lifetime(
+            source, limits, document, desired, now, is_known=is_known
+        )

@@ -25,9 +25,9 @@ REWRITE_POLICY_HINT = "write the policy again, as `vault-bridge policy --command
 _NOT_STORED = re.compile(r"certificate with serial \S+ not found")
 
 
-def read_pki_role(vault: Vault, source: PkiRole, *, patient: bool = True) -> Mapping[str, Any]:
+def read_pki_role(vault: Vault, source: PkiRole, *, with_retries: bool = True) -> Mapping[str, Any]:
     """Read the role; refuse one whose certificates cannot be kept valid."""
-    role = vault.leases.roles.definition(source, patient=patient)
+    role = vault.leases.roles.definition(source, with_retries=with_retries)
     if "issuer_ref" not in role:
         message = f"{source.mount}/ is not a PKI engine"
         raise VaultRefused(Reason.MOUNT_MISSING, message, hint="correct `pki.mount`")
@@ -71,13 +71,15 @@ def _ttls_set_on_role_or_mount(
     return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
 
 
-def read_signing_issuer(vault: Vault, source: PkiRole, *, patient: bool = True) -> IssuerDocument:
+def read_signing_issuer(
+    vault: Vault, source: PkiRole, *, with_retries: bool = True
+) -> IssuerDocument:
     """Read the issuer that signs: the configured one, or else the role's."""
     from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
 
-    role = read_pki_role(vault, source, patient=patient)
+    role = read_pki_role(vault, source, with_retries=with_retries)
     reference = source.issuer_ref or role["issuer_ref"] or "default"
-    return issuer.read_issuer_with_chain(vault, source, reference, patient=patient)
+    return issuer.read_issuer_with_chain(vault, source, reference, with_retries=with_retries)
 
 
 def current_vault_time(vault: Vault) -> str:
@@ -100,7 +102,7 @@ def vault_clock_ahead_by(vault: Vault) -> float:
 
 def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCredential:
     """Issue a certificate, with one request that is never repeated."""
-    path = f"{source.mount}/{source.place}"
+    path = f"{source.mount}/{source.vault_path}"
     try:
         data = vault.write(source, path, dict(source.request[1]))
     except VaultRefused as error:

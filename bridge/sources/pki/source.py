@@ -69,7 +69,7 @@ class PkiRole(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The API path that issues its certificates."""
         if self.issuer_ref:
             return f"issuer/{self.issuer_ref}/issue/{self.role}"
@@ -163,42 +163,42 @@ class PkiRole(Source):
         )
 
     def inferred(
-        self, mirrors: Sequence[StoredVersion], refused: Identity | None
+        self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the issuer of the newest certificate."""
         del refused
-        newest = mirrors[0].leased if mirrors else None
+        newest = mirrored[0].leased if mirrored else None
         return IssuerDocument(newest.issuer, inf) if newest else None
 
     def state_of(
         self,
-        mirror: StoredVersion,
+        version: StoredVersion,
         document: Document | Unreadable | None,
         started: float,
         *,
-        looked: bool,
+        is_document_fresh: bool,
     ) -> CredentialState:
         """Return a certificate's validity from its labels and from the state of its issuer.
 
         Clients accept it until the earliest expiry in its chain. It can still be revoked after
         that, until its own expiry.
         """
-        leased = mirror.leased
+        leased = version.leased
         expires = parse_seconds(leased.expires) if leased else 0.0
         if leased is None or not expires:
-            message = f"the label with the expiry of {mirror.docker_name} is damaged"
+            message = f"the label with the expiry of {version.docker_name} is damaged"
             return CredentialState(None, unknown=Unknown(Reason.NOT_UNDERSTOOD, message))
-        granted = expires - parse_seconds(mirror.identity.created)
+        granted = expires - parse_seconds(version.identity.created)
         expires_at = started + granted
         life = Life(
-            started=started, ends=expires_at, granted=granted, renewed=False, renewable=False
+            started=started, expires_at=expires_at, granted=granted, renewed=False, renewable=False
         )
         chain_expires = parse_seconds(leased.chain_expires, inf)
         state = CredentialState(life, min(expires_at, chain_expires))
         if not isinstance(document, IssuerDocument):
             return state
         if leased.issuer != document.issuer:
-            outdated = f"{self} has another issuer" if looked and leased.issuer else ""
+            outdated = f"{self} has another issuer" if is_document_fresh and leased.issuer else ""
             return replace(state, outdated=outdated)
         if document.revoked:
             problem = f"its issuer {document.revoked} is revoked: {self.replace_issuer_remedy}"

@@ -56,14 +56,14 @@ class Static(Kind[StaticRoles, StaticSection]):
     """
 
     describes: ClassVar[str] = "Static roles of the database engine, used alternately."
-    noun: ClassVar[type[Source]] = StaticRoles
+    source_type: ClassVar[type[Source]] = StaticRoles
     section: ClassVar[type[Model]] = StaticSection
 
     def source(self, section: StaticSection, namespace: str) -> StaticRoles:
         """Return the static roles that a section names."""
         return StaticRoles(namespace, section.mount, tuple(section.roles))
 
-    def mistakes(
+    def config_errors(
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a role that is named twice."""
@@ -87,9 +87,9 @@ class Static(Kind[StaticRoles, StaticSection]):
                     )
                     yield ("secrets", name, "static", "roles"), message
 
-    def look(self, vault: Vault, source: StaticRoles, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: StaticRoles, *, with_retries: bool) -> Document:
         """Return when each role was rotated, and when Vault rotates it next."""
-        return vault.statics.roles(source, patient=patient)
+        return vault.statics.roles(source, with_retries=with_retries)
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
@@ -151,12 +151,12 @@ class Static(Kind[StaticRoles, StaticSection]):
         )
 
     def check(
-        self, vault: Vault, source: StaticRoles, seen: Document, desired: Desired, now: float
+        self, vault: Vault, source: StaticRoles, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report whether the old and the new password can be valid together."""
         del now
-        if isinstance(seen, StaticDocument):
-            yield from check_static_roles(source, seen, desired)
+        if isinstance(document, StaticDocument):
+            yield from check_static_roles(source, document, desired)
             yield from check_capabilities(
                 vault, config_keys_of(source, desired), self.rules(source)
             )

@@ -54,12 +54,12 @@ class StaticRoles(RoleSet):
         return self.namespace, self.mount, frozenset(self.roles)
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """A pseudo path below the mount that names the roles."""
         return f"static-roles/{' and '.join(self.roles)}"
 
     @property
-    def ui_place(self) -> tuple[str, str]:
+    def ui_page(self) -> tuple[str, str]:
         """The list of roles, since there may be two of them."""
         return "list", "tab=role"
 
@@ -76,30 +76,30 @@ class StaticRoles(RoleSet):
         return cls(namespace, mount, tuple(str(role) for role in label["roles"]))
 
     def inferred(
-        self, mirrors: Sequence[StoredVersion], refused: Identity | None
+        self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Infer the roles' state, assuming that none was rotated since it was mirrored."""
         del refused
         roles: dict[str, StaticRole] = {}
-        for version in mirrors:  # the newest first
+        for version in mirrored:  # the newest first
             if version.leased:
                 roles.setdefault(version.leased.role, StaticRole(version.identity.created, 0.0))
         return StaticDocument(roles)
 
     def state_of(
         self,
-        mirror: StoredVersion,
+        version: StoredVersion,
         document: Document | Unreadable | None,
         started: float,
         *,
-        looked: bool,
+        is_document_fresh: bool,
     ) -> CredentialState:
         """Return the state of a password, which is revoked once its role is rotated again.
 
         Vault also rotates a role on its own, by period or schedule. With a second role to switch
         to, that time is a hard expiry, before which services must be rolled.
         """
-        leased, unknown = mirror.leased, None
+        leased, unknown = version.leased, None
         name = leased.role if leased else ""
         role = document.roles.get(name) if isinstance(document, StaticDocument) else None
         if role is None:  # the roles cannot be read, or this one has left the configuration
@@ -108,16 +108,18 @@ class StaticRoles(RoleSet):
             message = unreadable.message if unreadable else f"{name} is not in the configuration"
             return CredentialState(None, unknown=Unknown(reason, message))
         rotated = parse_nanoseconds(role.rotated)
-        created = parse_nanoseconds(mirror.identity.created)
+        created = parse_nanoseconds(version.identity.created)
         # An earlier rotation than the password's own means a stale read, or a restored Vault.
-        if rotated < created and not looked:
+        if rotated < created and not is_document_fresh:
             unknown = Unknown(Reason.LOOKING_AGAIN, "Vault was last read before it was issued")
         elif rotated < created:
-            message = f"Vault says that {name} was last rotated before {mirror.docker_name}"
+            message = f"Vault says that {name} was last rotated before {version.docker_name}"
             unknown = Unknown(Reason.VERSION_WENT_BACK, f"{message}: was it restored?")
         deadline = started + role.period if role.period else role.scheduled
         expires_at = deadline or started + _NEVER
-        life = Life(started=started, ends=expires_at, granted=expires_at - started, renewed=True)
+        life = Life(
+            started=started, expires_at=expires_at, granted=expires_at - started, renewed=True
+        )
         revoked = rotated > created
         hard_expiry = deadline if len(self.roles) > 1 else None
         return CredentialState(None if revoked else life, hard_expiry, revoked, unknown)

@@ -32,29 +32,29 @@ class Plain(Kind[PlainPath, PlainSection]):
     """A versioned kind; its fields ``version`` and ``written`` say which version it is."""
 
     describes: ClassVar[str] = "A path of a KV v1 engine."
-    noun: ClassVar[type[Source]] = PlainPath
+    source_type: ClassVar[type[Source]] = PlainPath
     section: ClassVar[type[Model]] = PlainSection
 
     def source(self, section: PlainSection, namespace: str) -> PlainPath:
         """Return the path."""
         return PlainPath(namespace, section.mount, section.path)
 
-    def look(self, vault: Vault, source: PlainPath, *, patient: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: PlainPath, *, with_retries: bool) -> Document:
         """Return a document with the path's only version."""
-        data = self._read(vault, source, patient=patient)
+        data = self._read(vault, source, with_retries=with_retries)
         number = int(data["version"])
         return KvDocument(ROLE_PATH_CREATED, number, {number: KvVersion(data["written"])})
 
     def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
         """Return the fields other than ``version`` and ``written``."""
         assert isinstance(version.source, PlainPath)
-        data = self._read(vault, version.source, patient=True)
+        data = self._read(vault, version.source, with_retries=True)
         if int(data["version"]) != version.version:
             return None
         return {key: data[key] for key in data if key not in ("version", "written")}
 
-    def _read(self, vault: Vault, source: PlainPath, *, patient: bool) -> Mapping[str, Any]:
-        data = vault.read(source, f"{source.mount}/{source.plain}", patient=patient)
+    def _read(self, vault: Vault, source: PlainPath, *, with_retries: bool) -> Mapping[str, Any]:
+        data = vault.read(source, f"{source.mount}/{source.plain}", with_retries=with_retries)
         if "version" not in data:
             raise VaultRefused(Reason.NO_VERSION, f"{source} does not say its version")
         return data

@@ -24,7 +24,7 @@ class PlainPath(Source):
     __str__ = Source.__str__
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         """The path."""
         return self.plain
 

@@ -140,7 +140,7 @@ class Bench:
         generations = {
             version.id: look_up_generation(vault, version, now)
             for version in swarm.versions
-            if version.leased and version.leased.lease and not version.leased.ended
+            if version.leased and version.leased.lease and not version.leased.gone_at
         }
         return World(replace(view, generations=generations), swarm)
 
@@ -216,7 +216,7 @@ class Bench:
         self.reads_anew = reads_anew
         for event in self.swarm.take_events() if hears_events else ():
             for process in self._processes.values():
-                process.reconciler.swarm_cache.heard(event)
+                process.reconciler.swarm_cache.on_event(event)
         writes = len(self.swarm.writes)
         try:
             plan = step().plan

@@ -98,6 +98,6 @@ class Pair(Bench):
         assert self.plan
         assert self.plan.finished
         view = self.look()
-        marks = ((m.docker_name, mark.by) for m in view.versions for mark in m.asides.values())
+        marks = ((m.docker_name, mark.by) for m in view.versions for mark in m.quarantines.values())
         blamed = {name for name, by in marks if by != QuarantineCause.OPERATOR}
         return sorted(ref.secret_name for ref in view.services[0].references), sorted(blamed)

@@ -75,7 +75,7 @@ class Process:
         self._bench = bench
         self._manager = _Manager(bench.swarm, GuardedWrites(bench.swarm, self.desired, bench.fail))
         self._stopped_at: float | None = None
-        self._knowledge = LastSwarmRead()
+        self._last_swarm_read = LastSwarmRead()
         self.planner = CheckedPlanner(bench.fail)
         self._began = bench.clock()
         self._swarm_at_step_start = bench.swarm.contents()
@@ -98,7 +98,7 @@ class Process:
             ),
         ):
             self.reconciler = Reconciler(
-                configuration, wiring, clock, logs.logger(), knowledge=self._knowledge
+                configuration, wiring, clock, logs.logger(), last_swarm_read=self._last_swarm_read
             )
         self.reconciler.swarm_cache.opened()
 
@@ -144,7 +144,7 @@ class Process:
 
     def renewer(self) -> OutageLeaseRenewer:
         """Return what the thread for outages of the swarm would run from now on."""
-        last_read, vault = self._knowledge.last_read, cast("Vault", self._bench.vault)
+        last_read, vault = self._last_swarm_read.last_read, cast("Vault", self._bench.vault)
         assert last_read
         writes = BackgroundWrites(vault)
         return OutageLeaseRenewer(last_read, self.desired, vault, writes, self._now, logs.logger())

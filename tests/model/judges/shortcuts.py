@@ -164,11 +164,11 @@ def _comparable_memory(memory: Memory, world: World, now: float) -> dict[str, An
     values = _fields_of(memory)
     del values["values"]  # the loop fills them in
     values["watches"] = {
-        service_id: replace(watch, looked=now, idle=0.0) if service_id in at_rest else watch
+        service_id: replace(watch, read_at=now, idle=0.0) if service_id in at_rest else watch
         for service_id, watch in memory.watches.items()
     }
     values["trials"] = {
-        key: trial if key in running else replace(trial, looked=now)
+        key: trial if key in running else replace(trial, read_at=now)
         for key, trial in memory.trials.items()
     }
     return values
@@ -177,7 +177,7 @@ def _comparable_memory(memory: Memory, world: World, now: float) -> dict[str, An
 def _comparable_view(view: SwarmView) -> dict[str, Any]:
     """Return a view's fields. ``needed_files`` matters only for versions with several files."""
     values = _fields_of(view)
-    values["mirrors"] = view.versions
+    values["versions"] = view.versions
     files = {file.id for v in view.versions if v.file for file in v.files.values()}
     values["needed_files"] = view.needed_files & files.union(
         stray.id for stray in view.files_without_a_version

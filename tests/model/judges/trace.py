@@ -73,7 +73,7 @@ class Frame:
         """Return the causes of a version's quarantines."""
         if version not in self.versions:
             return set()
-        return {mark.by for mark in self.versions[version].asides.values()}
+        return {mark.by for mark in self.versions[version].quarantines.values()}
 
     def holds(self, secret: str) -> set[Reason]:
         return {hold.reason for hold in self.plan.holds if hold.secret == secret}

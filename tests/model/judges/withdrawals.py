@@ -107,7 +107,7 @@ class Withdrawals(Machine):
         return bool(request and request.do == command and not request.refused)
 
     def a_rollback_is_requested(self, name: str, *, by_name: bool) -> None:
-        request = self.look().wishes[name]
+        request = self.look().operator_requests[name]
         self.ledger.update()
         for version in self.look().versions_of("default", name):
             if version.docker_name == request.secret:

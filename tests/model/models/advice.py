@@ -41,7 +41,7 @@ class TakesAdvice(Promises):
         plan = self.cycle()
         if plan.chains:
             return
-        shown = plan_as_shown_by_status(plan, self.look().wishes, "manager")
+        shown = plan_as_shown_by_status(plan, self.look().operator_requests, "manager")
         advised = [
             (condition, command, text)
             for condition in shown.conditions
@@ -94,7 +94,7 @@ class TakesAdvice(Promises):
         """Return what a command can change; its own stored request does not count."""
         view = self.look()
         versions = [
-            (version.id, version.asides, version.blocks, version.records, version.allowed)
+            (version.id, version.quarantines, version.blocks, version.records, version.allowed)
             for version in view.versions_of("default", name)
         ]
         assert self.plan

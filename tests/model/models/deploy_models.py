@@ -41,7 +41,7 @@ class KvStack(Stack):
         for version in self.look().versions:
             if any(
                 mark.by in (QuarantineCause.FAILURE, QuarantineCause.SUSPECT)
-                for mark in version.asides.values()
+                for mark in version.quarantines.values()
             ):
                 files = {file.id for file in version.files.values()} | version.unchanged
                 failed = self.failed_versions | self.version_ids(self.failed)
@@ -74,7 +74,7 @@ class KvStack(Stack):
         return (
             all(self.ledger.fate(write) == "readable" for write in own)
             and all(version.shape == configured.content.shape for version in versions)
-            and any(not (version.asides or version.declared_unused_at) for version in readable)
+            and any(not (version.quarantines or version.declared_unused_at) for version in readable)
         )
 
     def left_behind(self):

@@ -376,7 +376,7 @@ class Kinds(Exiting, Model):
     def the_bridge_has_written(self) -> None:
         super().the_bridge_has_written()
         for version in self.look().versions if self.is_blameless else ():
-            mark = version.asides.get(self.ids["a"])
+            mark = version.quarantines.get(self.ids["a"])
             if mark and mark.by in (
                 QuarantineCause.FAILURE,
                 QuarantineCause.SUSPECT,

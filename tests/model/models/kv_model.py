@@ -68,7 +68,7 @@ class Model(Claims, Withdrawals):
             version = versions.get(begun)
             if version is None or self.returns_from_a_failed_rollback(service_id, version):
                 continue
-            own, everywhere = version.asides.get(service_id), version.asides.get("")
+            own, everywhere = version.quarantines.get(service_id), version.quarantines.get("")
             newer = [
                 versions[i]
                 for i in before
@@ -109,11 +109,11 @@ class Model(Claims, Withdrawals):
 
     def returns_from_a_failed_rollback(self, service_id: str, version: SecretVersion) -> bool:
         """Return whether it baked on a version that an operator left for an older, failed one."""
-        everywhere = version.asides.get("")
+        everywhere = version.quarantines.get("")
         if (
             everywhere is None
             or everywhere.by != QuarantineCause.OPERATOR
-            or service_id in version.asides
+            or service_id in version.quarantines
         ):
             return False
         own = self.look().versions_of("default", version.secret)
@@ -152,7 +152,7 @@ class Model(Claims, Withdrawals):
             observed = self.former.swarm.version_by_id[version.id]
             if version.good or is_rollback or observed.finished_rollout_to(service_id):
                 continue
-            is_another_try = observed.failed or service_id in observed.asides
+            is_another_try = observed.failed or service_id in observed.quarantines
             if is_another_try and self.has_not_recovered(service_id):
                 continue  # in an outage, another try of a version waits for no wave
             for other in view.services:
@@ -205,7 +205,7 @@ class Model(Claims, Withdrawals):
     def nothing_is_blamed_that_never_started(self) -> None:
         """A version is blamed for a failure only if a process was started with it."""
         for version in self.look().versions:
-            for service_id, mark in version.asides.items():
+            for service_id, mark in version.quarantines.items():
                 if mark.by in (
                     QuarantineCause.FAILURE,
                     QuarantineCause.SUSPECT,
@@ -258,7 +258,7 @@ class Model(Claims, Withdrawals):
             good = [version.id for version in view.versions_of("default", path) if version.good]
             rollback_targets = rollback_targets.union(good[:1] if _is_untried(view, path) else ())
         # A resynced version counts once. Quarantined, failed and deleted ones are kept in addition.
-        unmarked = (m for m in view.versions if not (m.asides or m.has_failed or m.deletion))
+        unmarked = (m for m in view.versions if not (m.quarantines or m.has_failed or m.deletion))
         sound = (m for m in unmarked if m.id not in rollback_targets)
         kept_for = {(m.secret, m.identity) for m in sound}
         left = [secret for secret, _ in kept_for]

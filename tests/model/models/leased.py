@@ -158,7 +158,7 @@ class LeasedMachine(Promises):
             instance="default",
             secrets=(_with_source_kind(db, kind), mq, plain),
             rollout=Rollout(
-                max_in_flight=in_flight, bake=2.0, timeout=TIMEOUT, all_go_back=everybody
+                max_in_flight=in_flight, bake=2.0, timeout=TIMEOUT, rolls_back_all=everybody
             ),
             retain=Retain(1, 0.0),
             verify=(Probe(services="*"),) if verified else (),

@@ -78,7 +78,7 @@ class LeasedModel(Alarms):
         assert version.id not in self.in_use(absent), version
         failed = any(
             mark.by in (QuarantineCause.FAILURE, QuarantineCause.SERVICE)
-            for mark in version.asides.values()
+            for mark in version.quarantines.values()
         )
         if version.leased.at_once:
             return  # it need not wait for a successor
@@ -105,7 +105,7 @@ class LeasedModel(Alarms):
         assert unused.leased
         if unused.leased.lease or unused.leased.retiring:
             return False  # no static role, or it is rotated to retire it and not for a generation
-        if any(mark.by == QuarantineCause.OPERATOR for mark in unused.asides.values()):
+        if any(mark.by == QuarantineCause.OPERATOR for mark in unused.quarantines.values()):
             return True
         in_specs = self.look().services_by_secret
         if any(other.id in in_specs and self.credential(other).over for other in newer):
@@ -193,7 +193,7 @@ class LeasedModel(Alarms):
                 assert token, version
                 assert token.renewed is not None, version
             if self.alone:
-                assert not version.leased.ended, version
+                assert not version.leased.gone_at, version
                 assert not version.leased.dead, version
                 self.lease_is_not_known_to_be_missing(version)
 
@@ -242,11 +242,13 @@ class LeasedModel(Alarms):
         former = self._newest.get(name)
         if former is None or former.good or name in self.requested:
             return False
-        return any(mark.by in FAILURE_CAUSES for mark in former.asides.values())
+        return any(mark.by in FAILURE_CAUSES for mark in former.quarantines.values())
 
     def has_lost_its_try(self, version: SecretVersion) -> bool:
         """Return whether somebody revoked a suspect. It has not failed (I11), but is lost (I17)."""
-        is_suspect = all(mark.by == QuarantineCause.SUSPECT for mark in version.asides.values())
+        is_suspect = all(
+            mark.by == QuarantineCause.SUSPECT for mark in version.quarantines.values()
+        )
         return is_suspect and self.credential(version).by == "people"
 
     def what_is_at_stake(self, newest: SecretVersion) -> Try:
@@ -258,7 +260,7 @@ class LeasedModel(Alarms):
         expiring = {m.id for m in lasting if self.certain_until(m) <= now + 2 * TIMEOUT + 1}
         invalid = {version.id for version in earlier if version not in valid}
         in_swarm = [m for m in valid if m.id != failed.id and not m.is_gone]
-        can_return = any(m.good or not m.asides for m in in_swarm)
+        can_return = any(m.good or not m.quarantines for m in in_swarm)
         locked_out = bool(invalid & self.in_use()) or not can_return
         return Try(at=now, expiring=frozenset(expiring), locked_out=locked_out)
 
@@ -404,7 +406,7 @@ class LeasedModel(Alarms):
                 for m in self.look().versions_of("default", name)
                 if m.leased and m.leased.lease in self.leases.leases
             ]
-            marks = (mark.by for m in named for mark in m.asides.values())
+            marks = (mark.by for m in named for mark in m.quarantines.values())
             assert len(named) <= 4 + (QuarantineCause.OPERATOR in marks), named
 
     # --- teardown --------------------------------------------------------------------------------
@@ -441,7 +443,7 @@ class LeasedModel(Alarms):
             goal = WaitGoal("kv/go", self.request(), self.request(), until_unused=True)
             status = Status(self.desired, self.former, self.plan)
             assert status.is_done(goal), status.verdicts(goal)
-        assert not view.wishes, view.wishes
+        assert not view.operator_requests, view.operator_requests
         self.idle_cycles_write_nothing(35)
         assert self.leases.leases.keys() <= {m.leased.lease for m in view.versions if m.leased}
         self.no_value_was_logged()

@@ -119,7 +119,7 @@ class Machine(Promises):
                 max_in_flight=in_flight,
                 bake=2.0,
                 timeout=TIMEOUT,
-                all_go_back=everybody,
+                rolls_back_all=everybody,
                 waves=waves,
                 settle=settle,
                 settle_max=2 * settle,
@@ -375,7 +375,7 @@ class Machine(Promises):
             self.time_passes(1)
             for newest in self.look().versions_of("default", path)[:1]:
                 for name, service_id in self.ids.items():
-                    mark = newest.asides.get(service_id)
+                    mark = newest.quarantines.get(service_id)
                     if mark and mark.by in FAILURE_CAUSES:
                         self.deployed_again(name, replicas=1, away=away, same=False)
                         return

@@ -132,7 +132,7 @@ class FakeLeases:
 
     # --- what the bridge calls -------------------------------------------------------------------
 
-    def role(self, role: DatabaseRole, *, patient: bool = True) -> RoleDocument:
+    def role(self, role: DatabaseRole, *, with_retries: bool = True) -> RoleDocument:
         self._authorize(f"{role.mount}/roles/{role.role}")
         if role.mount != self._mount:
             message = f"nothing is mounted at {role.mount}/"
@@ -246,7 +246,9 @@ class FakeLeases:
         self, name: str, default_ttl: float, max_ttl: float, *, user_place: str = ""
     ) -> None:
         """Create or change a role; it applies to leases from their next renewal."""
-        self._roles[name] = RoleDocument(min(default_ttl, max_ttl), max_ttl, user_place=user_place)
+        self._roles[name] = RoleDocument(
+            min(default_ttl, max_ttl), max_ttl, user_location=user_place
+        )
         for lease in self.leases.values():
             if lease.role == name:
                 lease.longest = min(lease.longest, max_ttl)

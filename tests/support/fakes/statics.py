@@ -30,10 +30,10 @@ class FakeStaticRoles:
         self._passwords: dict[str, str] = {}
         self.history: dict[str, Lease] = {}
 
-    def roles(self, source: StaticRoles, *, patient: bool = True) -> StaticDocument:
+    def roles(self, source: StaticRoles, *, with_retries: bool = True) -> StaticDocument:
         return StaticDocument({role: self.role(source, role) for role in source.roles})
 
-    def role(self, _source: StaticRoles, role: str, *, patient: bool = True) -> StaticRole:
+    def role(self, _source: StaticRoles, role: str, *, with_retries: bool = True) -> StaticRole:
         self._leases.raise_if_away()
         self.settle()
         return StaticRole(self._current[role].id, self._current[role].longest)

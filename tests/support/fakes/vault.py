@@ -64,7 +64,7 @@ class FakeVault:
 
     # --- what the bridge calls -------------------------------------------------------------------
 
-    def metadata(self, path: KvPath, *, patient: bool = True) -> Json:
+    def metadata(self, path: KvPath, *, with_retries: bool = True) -> Json:
         if self.away:
             raise VaultUnreachable("no answer", everywhere=True)
         if path.path not in self.documents:
@@ -154,7 +154,7 @@ class FakeFolders:
         self.apart: UnbatchedReason | None = None
 
     def documents(
-        self, unit: ReadUnit, names: Sequence[str], read: Read, *, patient: bool = True
+        self, unit: ReadUnit, names: Sequence[str], read: Read, *, with_retries: bool = True
     ) -> Mapping[str, Document] | UnbatchedReason:
         assert unit.folder
         if self._vault.away:

@@ -42,7 +42,7 @@ class _Scene:
             cast("Vault", None),
             cast("Swarm", self.fake),
             instance="default",
-            look=self.read,
+            read_swarm=self.read,
             fence=lambda: True,
             clock=self.clock,
         )
@@ -149,7 +149,7 @@ def test_content_that_the_engine_refuses_is_not_tried_again(denied: bool) -> Non
         cast("Vault", vault),
         cast("Swarm", scene.fake),
         instance="default",
-        look=scene.read,
+        read_swarm=scene.read,
         fence=lambda: True,
     )
 
@@ -191,7 +191,7 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, decidin
         cast("Vault", SimpleNamespace(kv=SimpleNamespace(read_version=read_slowly))),
         cast("Swarm", scene.fake),
         instance="default",
-        look=scene.read,
+        read_swarm=scene.read,
         fence=lambda: True,
         clock=scene.clock,
     )

@@ -132,7 +132,7 @@ class Scene:
             cast("Vault", vault),
             cast("Swarm", swarm),
             instance="default",
-            look=self._stub("look", view),
+            read_swarm=self._stub("look", view),
             fence=self._fenced,
         )
 
@@ -335,7 +335,7 @@ def test_nothing_is_retired_or_revoked_after_an_inconsistent_read(
     secret: DockerSecret, action: TendGeneration
 ) -> None:
     """The service may have been rolled back to the credential during the read."""
-    scene = Scene((secret,), services=(service_of("api", torn=True),))
+    scene = Scene((secret,), services=(service_of("api", is_inconsistent=True),))
     assert scene.do(action) == Result.MOVED
     assert scene.written == []
 

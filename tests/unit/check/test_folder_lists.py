@@ -41,7 +41,7 @@ def findings(vault: FakeVault) -> list[Finding]:
 def vault() -> FakeVault:
     vault = FakeVault(Clock())
     for source in DESIRED.sources:
-        vault.write(source.place, "x")
+        vault.write(source.vault_path, "x")
     return vault
 
 

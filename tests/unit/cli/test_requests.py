@@ -81,11 +81,11 @@ class _Operator:
         timeout: float,
         *,
         until: WaitUntil,
-        tell: Any,
+        show_progress: Any,
         **_: Any,
     ) -> Plan:
         self.followed = name, timeout, until
-        tell("Waiting for it.")
+        show_progress("Waiting for it.")
         if self.trouble:
             raise self.trouble
         return self.plan
@@ -213,7 +213,7 @@ def test_wait_exits_with_the_outcome_of_the_request(
 @pytest.mark.parametrize(("is_known", "code"), [(True, 3), (False, 0)])
 def test_only_a_user_who_is_known_to_stay_fails_the_command(operator, is_known, code) -> None:
     user = UnconfirmedUser(name="v-1", may_log_in=True, logs_in=is_known)
-    ends = dict.fromkeys(("lease_ends", "custody_ends", "hard_end"))
+    ends = dict.fromkeys(("lease_expires_at", "custody_expires_at", "max_expiry"))
     lease = LeaseCondition(version=2, next="", unconfirmed_users=(user,), **ends)
     (condition,) = _plan(*_SYNCED).conditions
     operator.plan = Plan(chains=(), holds=(), conditions=(replace(condition, leases=(lease,)),))

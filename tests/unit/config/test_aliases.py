@@ -43,7 +43,7 @@ def test_alias_names_follow_file_secret_and_defaults(tmp_path, secret, default, 
 def test_the_secrets_of_a_tree_have_their_own_names(tmp_path):
     tree = {"kv": {"mount": "secret", "prefix": "a"}, "name": "t_{path}", "format": "json"}
     (tree,) = loaded(tmp_path, trees=[tree], defaults={"alias": True}).trees
-    assert tree.secret("t_db", tree.place.below("db")).aliases == (("", "t_db"),)
+    assert tree.secret("t_db", tree.folder.below("db")).aliases == (("", "t_db"),)
 
 
 @pytest.mark.parametrize(

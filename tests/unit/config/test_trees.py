@@ -31,7 +31,7 @@ def test_a_tree_has_the_keys_of_a_secret_and_its_own(tmp_path: Path) -> None:
     assert not configuration.warnings
     assert configuration.desired.trees == (
         Tree(
-            place=KvPrefix("team", "secret", "apps/shop"),
+            folder=KvPrefix("team", "secret", "apps/shop"),
             name="shop_{path}",
             content=Content(format=Format.RAW, field="value"),
             max_secrets=9,
@@ -40,7 +40,7 @@ def test_a_tree_has_the_keys_of_a_secret_and_its_own(tmp_path: Path) -> None:
             mirror_all=True,
         ),
         Tree(
-            place=KvPrefix("team", "secret", ""),
+            folder=KvPrefix("team", "secret", ""),
             name="{path}",
             content=Content(format=Format.JSON),
             max_age=90 * 86400.0,

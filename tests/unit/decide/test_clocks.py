@@ -73,7 +73,9 @@ def _leased_at(secret: DesiredSecret, *labels: dict[str, str], on: str = "db_v2"
         ]
         views = {
             s.name: seen(
-                life(0, 500.0, started=at - 100, ends=at + 500), custody(ends=at + 1e6), at
+                life(0, 500.0, started=at - 100, expires_at=at + 500),
+                custody(expires_at=at + 1e6),
+                at,
             )
             for s in issued
         }
@@ -185,7 +187,7 @@ def test_another_credential_of_a_service_is_not_waited_for_for_hours(step: float
 
     def world(at: float) -> World:
         base = base_world(at)
-        provisional = seen(life(started=at, ends=at + 60), custody(renewed=False), at)
+        provisional = seen(life(started=at, expires_at=at + 60), custody(renewed=False), at)
         generations = {**base.vault.generations, "id-db_v2": provisional}
         vault = replace(base.vault, generations=generations)
         vault = replace(vault, paths={**vault.paths, other.source: document(1)})

@@ -99,7 +99,7 @@ def test_a_job_that_fails_on_its_own_file_takes_the_version_out_of_the_alias(mon
 
     monkeypatch.setattr(Cluster, "_fails", staticmethod(job_fails))
     stack.seconds_pass(60)
-    assert stack.look().versions_of("default", "db")[0].quarantines(QuarantineCause.FAILURE)
+    assert stack.look().versions_of("default", "db")[0].quarantine_messages(QuarantineCause.FAILURE)
     assert (stack.alias, stack.condition.unused) == ("u p1", ())
 
 

@@ -65,7 +65,9 @@ class _Scene:
         self.view = SwarmView(as_of=NOW, secrets=(), services=(), tasks=())
         self.auditor = self.make()
 
-    def make(self, bridge: str = "manager-1", unwritten: PendingEvidence | None = None) -> Auditor:
+    def make(
+        self, bridge: str = "manager-1", pending_evidence: PendingEvidence | None = None
+    ) -> Auditor:
         return Auditor(
             self.settings,
             RecordAuthor("default", bridge),
@@ -73,7 +75,7 @@ class _Scene:
             signer=self,
             log=self,
             clock=lambda: self.now,
-            unwritten=unwritten,
+            pending_evidence=pending_evidence,
         )
 
     def write_head(self, put: dict[str, str]) -> None:
@@ -157,7 +159,7 @@ def test_auditor_without_settings_does_nothing() -> None:
 
 
 def test_disabling_evidence_lifts_its_hold(scene: _Scene) -> None:
-    held = AuditHead(seq=3, trouble="full", holds=True)
+    held = AuditHead(seq=3, error="full", holds=True)
     scene.labels = {AUDIT: held.write()}
     scene.settings = None  # type: ignore[assignment]
     scene.auditor = scene.make()
@@ -233,11 +235,11 @@ def test_unwritable_file_is_reported_and_holds_if_configured(scene: _Scene, *, h
         assert plan is ACTS
     head = scene.head
     assert head is not None
-    assert (bool(head.trouble), head.holds) == (True, hold)
+    assert (bool(head.error), head.holds) == (True, hold)
     scene.file.parent.mkdir()
     scene.cycle(CREATE)
     assert scene.events() == ["audit_unwritable", "audit_writable"]
-    assert scene.head == replace(scene.head or AuditHead(), trouble="", holds=False)
+    assert scene.head == replace(scene.head or AuditHead(), error="", holds=False)
     acts = [record["act"] for record in scene.records()]
     assert acts == (["leads", "mirrored"] if hold else ["leads", "mirrored", "mirrored"])
 
@@ -246,7 +248,7 @@ def test_records_that_wait_for_a_disk_survive_a_reload_and_another_file(scene: _
     """Somebody whose disk is full names another file, and reloads."""
     scene.cycle(CREATE)
     kept = PendingEvidence()
-    scene.auditor = scene.make(unwritten=kept)
+    scene.auditor = scene.make(pending_evidence=kept)
     full, room = scene.file.with_name("audit.jsonl.1"), scene.file
     scene.file.rename(full)
     scene.file.mkdir()
@@ -255,7 +257,7 @@ def test_records_that_wait_for_a_disk_survive_a_reload_and_another_file(scene: _
     room.rmdir()
     scene.swarm_down = False
     scene.settings = AuditSettings(str(room.with_name("other.jsonl")))
-    scene.auditor = scene.make(unwritten=kept)
+    scene.auditor = scene.make(pending_evidence=kept)
     scene.cycle(CREATE)
     texts = [full.read_text(), Path(scene.settings.file).read_text()]
     lines = [line for text in texts for line in lines_of("f", text.splitlines())]
@@ -285,7 +287,7 @@ def test_the_chain_of_another_instance_is_its_own(tmp_path: Path) -> None:
     kept = PendingEvidence(instance="other", head=AuditHead(seq=9, hash="x"))
     kept.offered.append(AuditHead().hash)
     scene = _Scene(tmp_path / "audit.jsonl")
-    scene.auditor = scene.make(unwritten=kept)
+    scene.auditor = scene.make(pending_evidence=kept)
     scene.cycle(CREATE)
     assert [record["seq"] for record in scene.records()] == [1, 2]
 
@@ -359,7 +361,7 @@ def test_operator_requests_are_recorded_once(scene: _Scene) -> None:
             version=2, created="c", at="2027-01-15T08:00:03Z", why="fine", by="carol@desk"
         )
     }
-    scene.cycle(wishes={"db": request}, pauses=pauses, approvals=approvals)
+    scene.cycle(operator_requests={"db": request}, pauses=pauses, approvals=approvals)
     scene.cycle()
     scene.cycle(pauses={}, resumed={"db": Pause("2027-01-15T08:00:04Z", "thaw", "dan@desk")})
     scene.cycle(pauses=pauses, resumed={})

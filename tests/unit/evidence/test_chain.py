@@ -65,7 +65,7 @@ def test_any_tampering_is_found_at_its_first_line(
         wrong = at - 1
     faults = verify(lines(changed), head).faults
     assert faults
-    assert faults[0].place == (f"f:{wrong + 1}" if changed else "the end")
+    assert faults[0].location == (f"f:{wrong + 1}" if changed else "the end")
 
 
 @given(_BODIES, st.integers(1, 7))
@@ -149,7 +149,7 @@ def test_filter_selects_by_secret_service_and_time() -> None:
 
 
 def test_a_head_is_read_back_and_a_damaged_one_is_none() -> None:
-    head = AuditHead(seq=3, hash="a" * 64, at="t", bridge="b", signed=2, trouble="x", holds=True)
+    head = AuditHead(seq=3, hash="a" * 64, at="t", bridge="b", signed=2, error="x", holds=True)
     assert AuditHead.read(head.write()) == head
     assert AuditHead.read("{}") is None
     assert AuditHead.read("nothing") is None
@@ -160,7 +160,7 @@ def test_a_record_whose_hash_was_removed_is_reported_and_so_is_the_next_one() ->
     del records[1]["hash"]
     log = [json.dumps({"event": "audit", "record": record}) for record in records]
     first, *more = verify(lines_of("log", log), head).faults
-    assert (first.place, "was changed" in first.message) == ("log:2", True)
+    assert (first.location, "was changed" in first.message) == ("log:2", True)
     assert more
 
 

@@ -100,7 +100,7 @@ def _noted(secret: DockerSecret, note: Annotate) -> DockerSecret:
 def test_password_revoked_first_names_the_operator_and_the_remaining_tasks() -> None:
     one, two = password(1, "a", DAY), password(2, "b", 0.0, good=False)
     requested = world(
-        {"a": DAY, "b": DAY}, one, on="db_v1", wishes={"db": _rotate_request(first=True)}
+        {"a": DAY, "b": DAY}, one, on="db_v1", operator_requests={"db": _rotate_request(first=True)}
     )
     (note,) = (a for a in actions_of(planned(requested), Annotate) if a.docker_name == "db_v1")
     assert _record(note, requested)["asked_by"] == OPERATOR
@@ -117,7 +117,7 @@ def test_lease_revoked_on_request_names_the_operator_in_every_record(*, first: b
     """Without `--revoke-first` it is revoked once services have left it, without grace."""
     desired, one = desired_of(secrets=[leased("api")]), generation_secret(1)
     on_1, on_2 = service_of("api", "db_v1"), service_of("api", "db_v2")
-    observed = leased_world([one], [on_1], wishes={"db": _rotate_request(first=first)})
+    observed = leased_world([one], [on_1], operator_requests={"db": _rotate_request(first=first)})
     (note,) = (a for a in actions_of(plan_of(desired, observed), Annotate) if a.secret_id == one.id)
     retiring, two = _noted(one, note), generation_secret(2)
     observed = leased_world([retiring, two], [on_1 if first else on_2])

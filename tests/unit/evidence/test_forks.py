@@ -106,7 +106,7 @@ def test_a_loss_hides_no_tampering(position):
         return _verify([*before, *records, *after], _head(AFTER))
 
     assert not verdict(victim).faults
-    assert [f.place for f in verdict(victim | {"version": 9}).faults] == [f"f:{position}"]
+    assert [f.location for f in verdict(victim | {"version": 9}).faults] == [f"f:{position}"]
     if victim is BRANCH[-1]:  # nothing anchors a branch's end
         assert verdict().unverified
     else:
@@ -150,7 +150,7 @@ class _Managers:
         self.labels = {}
         self.log = Mock()
         self.day = 0
-        self.unwritten = {}
+        self.pending_evidence = {}
 
     @property
     def head(self):
@@ -172,7 +172,7 @@ class _Managers:
             signer=None,
             log=self.log,
             clock=lambda: START + self.day * DAY,
-            unwritten=self.unwritten.setdefault(host, PendingEvidence()),
+            pending_evidence=self.pending_evidence.setdefault(host, PendingEvidence()),
         )
         view = SwarmView(as_of=0, secrets=(), services=(), tasks=())
         auditor.observe(World(VaultView(as_of=0, paths={}), replace(view, audit=self.head)))
@@ -183,7 +183,7 @@ class _Managers:
         auditor.finish_cycle()
         if killed:
             append(record("pruned", 1, self.day + 1) | author)
-            del self.unwritten[host]
+            del self.pending_evidence[host]
 
 
 def _play(folder, seed):

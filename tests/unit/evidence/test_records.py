@@ -186,7 +186,7 @@ def test_manual_service_rollback_is_attributed_to_an_operator() -> None:
 
 def test_request_is_recorded_with_account_reason_and_time() -> None:
     request = OperatorRequest(do=RequestCommand.ROTATE, at="t", why="it leaked", by="alice@desk")
-    world = leased_world([generation_secret(1)], wishes={"db": request})
+    world = leased_world([generation_secret(1)], operator_requests={"db": request})
     (record,) = _records(second_generation_action(Reason.ROTATION_ASKED), world)
     asked_by = {"command": "rotate", "name": "alice@desk", "reason": "it leaked", "at": "t"}
     assert record["asked_by"] == {"kind": "operator", **asked_by}
@@ -251,7 +251,7 @@ def test_an_updater_that_is_woken_belongs_to_no_version_where_no_roll_is_open() 
 def test_a_command_that_waits_behind_another_is_recorded_once() -> None:
     rotate = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1)
     both = OperatorRequest(do=RequestCommand.RETRY, at="u", then=(rotate,))
-    views = [_world(wishes={"db": request}).swarm for request in (rotate, both, rotate)]
+    views = [_world(operator_requests={"db": request}).swarm for request in (rotate, both, rotate)]
     commands = [
         record["asked_by"]
         for former, view in pairwise([_world().swarm, *views])
@@ -269,10 +269,11 @@ def test_resume_of_both_a_pause_and_a_rollback_is_one_command() -> None:
     )
     resumed_by = Pause(request.at, "w", "alice@desk")
     paused = _world(pauses={"db": Pause("t")}).swarm
-    resumed = _world(wishes={"db": request}, resumed={"db": resumed_by}).swarm
+    resumed = _world(operator_requests={"db": request}, resumed={"db": resumed_by}).swarm
     assert len(list(new_request_records(AUTHOR, paused, resumed, 1.0))) == 1
     assert len(list(new_request_records(AUTHOR, None, resumed, 1.0, "2026-11-01T00:00:00Z"))) == 1
     later = _world(
-        wishes={"db": OperatorRequest(do=RequestCommand.RESUME, at="u")}, resumed={"db": resumed_by}
+        operator_requests={"db": OperatorRequest(do=RequestCommand.RESUME, at="u")},
+        resumed={"db": resumed_by},
     ).swarm
     assert len(list(new_request_records(AUTHOR, resumed, later, 1.0))) == 1

@@ -99,7 +99,7 @@ def test_the_account_is_the_one_before_sudo(monkeypatch: pytest.MonkeyPatch) -> 
 def test_all_is_held_while_evidence_that_holds_cannot_be_written(
     *, holds: bool, held: bool
 ) -> None:
-    head = AuditHead(seq=3, trouble="no space", holds=holds)
+    head = AuditHead(seq=3, error="no space", holds=holds)
     services = [service_of("api", "db_v1")]
     world = world_of(document(1), [secret_of(1, labels=GOOD)], services, audit=head)
     plan = plan_of(desired_of("api"), world)

@@ -120,7 +120,7 @@ def test_the_first_mirror_of_a_later_version_is_no_rotation_even_after_forget():
     assert "- Rotations: 1 " in page_at([*rollout(1, 0, "mirrored"), *fifth], 40)
 
 
-EXPIRED = Life(started=NOW - 500, ends=NOW - 60, granted=60.0, renewed=True)
+EXPIRED = Life(started=NOW - 500, expires_at=NOW - 60, granted=60.0, renewed=True)
 
 
 # --- from the observation to the record -----------------------------------------------------------

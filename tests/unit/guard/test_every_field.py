@@ -16,7 +16,7 @@ from bridge.sources.kv.source import KvPrefix
 from tests.support.builders import desired_of
 
 ALL = Content(format=Format.FILES, every_field=True)
-TREE = Tree(place=KvPrefix("", "secret", "apps"), name="t_{path}", content=ALL, alias=True)
+TREE = Tree(folder=KvPrefix("", "secret", "apps"), name="t_{path}", content=ALL, alias=True)
 
 
 def file(name, field="KEY"):

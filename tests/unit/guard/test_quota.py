@@ -22,7 +22,7 @@ from tests.support.builders import desired_of
 
 def rules_for(max_secrets):
     place, content = KvPrefix("", "secret", "apps"), Content(format=Format.JSON)
-    tree = Tree(place=place, name="t_{path}", content=content, max_secrets=max_secrets)
+    tree = Tree(folder=place, name="t_{path}", content=content, max_secrets=max_secrets)
     return GuardRules(replace(desired_of(), trees=(tree,)), 1000)
 
 

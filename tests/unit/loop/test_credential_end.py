@@ -74,7 +74,7 @@ def test_cached_expiry_survives_a_failed_lookup_which_is_retried(
     expiries: list[float | None] = []
 
     def publish(report: CycleReport) -> None:
-        expiries.append(report.credential_ends)
+        expiries.append(report.login_expires_at)
         if vault.asked == 3:
             loop.stop()
 

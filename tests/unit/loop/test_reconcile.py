@@ -52,9 +52,9 @@ class _Vault(FakeVault):
     def renew_token_if_due(self) -> None:
         pass
 
-    def metadata(self, path: KvPath, *, patient: bool = True) -> dict[str, Any]:
+    def metadata(self, path: KvPath, *, with_retries: bool = True) -> dict[str, Any]:
         self.asked += 1
-        return super().metadata(path, patient=patient)
+        return super().metadata(path, with_retries=with_retries)
 
 
 class _Scene:
@@ -97,7 +97,7 @@ class _Scene:
     def step(self) -> CycleResult:
         """Deliver all events, then run a cycle."""
         for event in self.swarm.take_events():
-            self.bridge.swarm_cache.heard(event)
+            self.bridge.swarm_cache.on_event(event)
         return self.bridge.step(vault=True)
 
     def rest(self) -> None:

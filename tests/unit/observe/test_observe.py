@@ -46,7 +46,7 @@ class _Vault:
     def kv(self) -> _Vault:
         return self
 
-    def metadata(self, path: KvPath, *, patient: bool = True) -> Any:
+    def metadata(self, path: KvPath, *, with_retries: bool = True) -> Any:
         self.asked.append(path.path)
         if path.path in self.errors:
             raise self.errors[path.path]
@@ -108,7 +108,7 @@ def test_custody_token_of_another_configuration_is_still_looked_up() -> None:
 def test_token_without_an_expiry_is_parsed() -> None:
     """A KV version may name a root token, which has no ``issue_time`` either."""
     life = parse_lifetime({"ttl": 0, "expire_time": None, "creation_time": 1}, NOW)
-    assert life.ends > NOW + 86400
+    assert life.expires_at > NOW + 86400
     assert life.renewed
 
 
@@ -129,7 +129,10 @@ def test_service_in_only_one_of_the_two_listings_may_exist() -> None:
     former = swarm.deploy("former", 1, "pause")
     stays = swarm.deploy("stays", 1, "pause")
     view = observe_whole_swarm(cast("Swarm", swarm), "default", NOW).view
-    assert {service.id: service.torn for service in view.services} == {former: True, stays: False}
+    assert {service.id: service.is_inconsistent for service in view.services} == {
+        former: True,
+        stays: False,
+    }
     assert view.unclear == {s["ID"] for s in swarm.services()} - {stays}
 
 

@@ -94,7 +94,7 @@ def test_snapshot_is_used_if_the_bridge_watches_all_configured_paths() -> None:
         assert result is not None
         _, planned, snapshot = result
         assert {c.vault_version for c in planned.conditions} == {1}
-        assert (set(snapshot.view.paths), snapshot.asked, snapshot.oldest) == (
+        assert (set(snapshot.view.paths), snapshot.extra_reads, snapshot.oldest) == (
             set(PATHS[:2]),
             0,
             NOW,
@@ -131,7 +131,7 @@ def test_few_unwatched_paths_are_read_from_vault() -> None:
     with _running(lambda *_: WATCHED):
         result = plan_from_local_snapshot(_configuration([*PATHS, *few]), read_vault)
         assert result is not None
-        assert (queried, result[2].asked) == ([few], 2)
+        assert (queried, result[2].extra_reads) == ([few], 2)
         assert [c.vault_version for c in result[1].conditions] == [1, 1, 1, 7, 7]
         # it watches none of them
         assert plan_from_local_snapshot(_configuration(few), _never) is None

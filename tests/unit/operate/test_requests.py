@@ -89,7 +89,9 @@ class _Scene:
         """Wait until the request is carried out."""
         notify = (messages if messages is not None else []).append
         swarm, desired = cast("Swarm", self.swarm), desired_of("api")
-        return wait_for_request(swarm, desired, "db", timeout, tell=notify, clock=self.clock)
+        return wait_for_request(
+            swarm, desired, "db", timeout, show_progress=notify, clock=self.clock
+        )
 
     def read(self) -> SwarmView:
         """Return the current view of the swarm."""
@@ -192,9 +194,9 @@ def test_a_rollback_goes_on_after_the_pause_that_held_it(paused: str, name: str)
     command = f"vault-bridge resume {name}".rstrip()
     assert f"db goes on. Still set aside: db_v2. Another `{command}` undoes it." in reply
     view = scene.read()
-    assert (view.pauses, view.wishes) == ({}, {})
+    assert (view.pauses, view.operator_requests) == ({}, {})
     assert scene.operator.resume(name, "") == "No longer set aside by an operator: db_v2."
-    assert scene.read().wishes["db"].do == RequestCommand.RESUME
+    assert scene.read().operator_requests["db"].do == RequestCommand.RESUME
 
 
 def test_lifting_a_pause_does_not_cancel_a_pending_rollback() -> None:
@@ -202,7 +204,7 @@ def test_lifting_a_pause_does_not_cancel_a_pending_rollback() -> None:
     scene.operator.pause("db", "")
     scene.operator.rollback("db", None, "")
     assert "The rollback of db goes on. Another" in scene.operator.resume("db", "")
-    assert scene.read().wishes["db"].do == RequestCommand.ROLLBACK
+    assert scene.read().operator_requests["db"].do == RequestCommand.ROLLBACK
     assert "This cancels `rollback` of db" in scene.operator.resume("", "")
 
 
@@ -220,7 +222,7 @@ def test_resume_after_lost_state_undoes_no_rollback() -> None:
     """Everything is held then, as in a pause."""
     scene = _Scene(GOOD_ONE, ROLLED_BACK, has_state=False)
     assert "The rollback of db goes on" in scene.operator.resume("", "")
-    assert (scene.read().has_state, scene.read().wishes) == (True, {})
+    assert (scene.read().has_state, scene.read().operator_requests) == (True, {})
 
 
 def test_resume_reports_that_nothing_is_held() -> None:

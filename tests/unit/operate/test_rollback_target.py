@@ -57,7 +57,7 @@ def test_without_vault_it_does_not_guess_at_a_value_that_may_be_revoked():
     bench.patch("db", db="wrong")
     bench.vault.away = True
     reply = bench.run("rollback db --wait", code=3)
-    assert not bench.look().wishes
+    assert not bench.look().operator_requests
     assert "`vault-bridge rollback db --to 1`" in reply
     assert "`vault-bridge rollback db --to 2`" in reply
     bench.run("rollback db --to 2 --wait")

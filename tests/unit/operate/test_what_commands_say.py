@@ -80,7 +80,7 @@ def test_forget_refuses_only_a_name_that_seems_mistyped():
     assert error.value.hint == "did you mean db?"
     reply = operator_of(stack).forget("mail", "")
     assert "nothing to forget. It still has versions of db." in reply
-    assert not stack.look().wishes
+    assert not stack.look().operator_requests
 
 
 def test_status_does_not_offer_a_version_that_worked_nowhere():

@@ -151,7 +151,7 @@ def test_readyz_follows_cycles_and_configuration(shown: ListeningHttpSink) -> No
     assert status == 503
     assert "it is not taken" in json.loads(body)["reasons"][0]
     shown.heartbeat.config_errors = ()
-    shown.sink.publish(replace(stands_by, trouble="no usable answer from the engine"))
+    shown.sink.publish(replace(stands_by, error="no usable answer from the engine"))
     assert json.loads(shown.get("/readyz")[2])["reasons"] == ["no usable answer from the engine"]
 
 

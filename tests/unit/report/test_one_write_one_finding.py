@@ -87,7 +87,7 @@ def test_each_row_has_its_path(emptied):
 def test_a_tree_is_shown_by_its_folder():
     scene = QuickService()
     content = Content(format=Format.JSON)
-    tree = Tree(place=KvPrefix("", "kv", "shop"), name="shop_{path}", content=content)
+    tree = Tree(folder=KvPrefix("", "kv", "shop"), name="shop_{path}", content=content)
     scene.desired = replace(scene.desired, trees=(tree,))
     scene.restart()
     scene.seconds_pass(3)

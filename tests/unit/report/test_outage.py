@@ -26,7 +26,7 @@ def outage_until(seconds, **fields):
 
 
 def failures(outage, *seconds):
-    return [CycleReport(at=NOW + s, took=1.0, trouble="no leader", outage=outage) for s in seconds]
+    return [CycleReport(at=NOW + s, took=1.0, error="no leader", outage=outage) for s in seconds]
 
 
 def notified(reports):

@@ -48,7 +48,7 @@ def test_each_sentence_fits_the_kind_of_source(kind: str, others: set[Reason], n
 
 def test_remedy_says_how_to_get_a_new_value_for_every_kind() -> None:
     for kind in KINDS:
-        another = "vault-bridge rotate db" if kind.noun.leased else "to Vault"
+        another = "vault-bridge rotate db" if kind.source_type.leased else "to Vault"
         for reason in (Reason.ROLL_FAILED, Reason.FAILED_ELSEWHERE, Reason.NO_WAY_BACK):
             assert another in remedy(reason, "db", kind=kind.key)
 

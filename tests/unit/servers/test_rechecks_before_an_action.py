@@ -28,7 +28,7 @@ def applied(swarm: FakeSwarm, clock: Clock, action: Action) -> Result:
         cast("Vault", FakeVault(clock)),
         client,
         instance="default",
-        look=lambda: read_swarm_view(client, "default", clock()),
+        read_swarm=lambda: read_swarm_view(client, "default", clock()),
         fence=lambda: True,
     )
     (outcome,) = applier.apply(Plan(chains=((action,),), holds=(), conditions=()), lambda: False)

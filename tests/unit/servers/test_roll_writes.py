@@ -45,7 +45,7 @@ class _Scene:
             cast("Vault", None),
             cast("Swarm", self),
             instance="default",
-            look=lambda: self._view.swarm,
+            read_swarm=lambda: self._view.swarm,
             fence=lambda: True,
             clock=self.clock,
         )

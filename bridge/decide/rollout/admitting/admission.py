@@ -76,7 +76,7 @@ def _versions_awaiting_verdict(
     unjudged = {}
     for rollout in rollouts:
         service = rollout.service
-        if service.torn and service.update in ROLLED_BACK | PAUSED:
+        if service.is_inconsistent and service.update in ROLLED_BACK | PAUSED:
             for version in context.swarm.versions_rolling_to(context.instance, service.id):
                 if not version.is_quarantined_for(service.id):
                     unjudged[version.id] = service.name

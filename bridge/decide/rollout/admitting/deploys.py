@@ -90,7 +90,7 @@ def _does_service_delay_alias_switch(
     binding = rollout.bindings[name]
     if any(
         v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE)
-        for v in binding.target.mirrors[:1]
+        for v in binding.target.versions[:1]
     ):
         return True
     if (

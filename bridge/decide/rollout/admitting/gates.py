@@ -117,7 +117,7 @@ def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
     if pause is None or quarantine.by != QuarantineCause.OPERATOR:
         return False
     # Of a pause and an operator's rollback, the later one wins. A pause with a damaged date wins.
-    request = binding.current.asked or quarantine
+    request = binding.current.operator_request or quarantine
     return parse_seconds(request.at) >= parse_seconds(pause.at, inf)
 
 
@@ -220,7 +220,7 @@ def _describe_failure_on_other_service(
 
     ``own_id`` is the id of the service whose own failure is ignored.
     """
-    for service_id, why in version.quarantines(QuarantineCause.FAILURE).items():
+    for service_id, why in version.quarantine_messages(QuarantineCause.FAILURE).items():
         if service_id in ("", own_id):
             continue  # the empty id stands for all services
         if other := swarm.service_by_id.get(service_id):
@@ -253,7 +253,7 @@ def _hold_if_version_is_suspect_on_other_service(
     version = binding.candidate
     if version is None or binding.alone or is_exempt_from(Gate.SUSPECT_ELSEWHERE, binding):
         return None
-    for service_id in version.quarantines(QuarantineCause.SUSPECT):
+    for service_id in version.quarantine_messages(QuarantineCause.SUSPECT):
         other = case.rollouts_by_id.get(service_id)
         if other is None or other is case.rollout:
             continue
@@ -423,7 +423,7 @@ def _retry_time_after_failed_start(
     case: AdmissionInput, binding: Binding, version: SecretVersion, block: BlockedRollout
 ) -> float:
     context = case.context
-    changed = block.seen != hash_of_task_start_conditions(case.rollout)
+    changed = block.fingerprint != hash_of_task_start_conditions(case.rollout)
     first, longest = (
         RETRY_DELAYS_AFTER_CHANGE if changed or binding.is_expiring else BLOCKED_RETRY_DELAYS
     )
@@ -443,7 +443,7 @@ def _would_add_second_pending_task_to_slot(
     waits_for_node = (
         rollout.observed.has_tasks_that_cannot_start and block.reason == Reason.CANNOT_BE_SCHEDULED
     )
-    if not (block.back and waits_for_node):
+    if not (block.is_rollback and waits_for_node):
         return False
     running = [task for task in rollout.observed.tasks if task.running]
     if binding.is_expiring and has_task_on_current_version(rollout, binding):

@@ -111,7 +111,7 @@ def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Bindin
     if record is None:
         return False
     if rollout.is_in_progress:
-        return record.back  # it replaces the target of a running rollback
+        return record.is_rollback  # it replaces the target of a running rollback
     return not binding.alone  # the open rollout has stopped; a suspect still waits for its turn
 
 
@@ -121,7 +121,7 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     if not status.changes:
         return False
     # A suspect has one try, and would get the blame for a version that joined it before its proof.
-    marks = (change.version.asides.get(rollout.service.id) for change in status.changes)
+    marks = (change.version.quarantines.get(rollout.service.id) for change in status.changes)
     is_try = any(mark and mark.tried for mark in marks)
     # An alias is switched early so that a proof is no longer interrupted. Another change would
     # restart the tasks twice more.
@@ -348,10 +348,10 @@ def _hold_to_batch_further_changes(case: AdmissionInput) -> Iterator[Hold]:
 def _wanted_version_first_seen_at(binding: Binding, context: Context) -> float:
     """Return when this process first saw the wanted version in Vault."""
     version = binding.wanted
-    if binding.name not in context.memory.seen:
+    if binding.name not in context.memory.first_observed:
         # A process that has just started goes by the age of the Docker secret.
         return min(context.now, version.created) if version else context.now
-    identity, seen_at = context.memory.seen[binding.name]
+    identity, seen_at = context.memory.first_observed[binding.name]
     if version and identity == version.identity:
         return seen_at
     return 0.0  # not Vault's current version, as in a rollback: there is nothing to wait for

@@ -196,7 +196,11 @@ def _is_service_done_trying_version(rollout: ServiceRollout, version: SecretVers
         # The proof can come only after the switch of the alias, which waits for all. But a canary
         # on which no task has come up vouches for nothing.
         return not do_deploys_keep_tasks_from_starting(service, version, rollout.context)
-    if service.torn or version.is_rolling_to(service.id) or version.is_quarantined_for(service.id):
+    if (
+        service.is_inconsistent
+        or version.is_rolling_to(service.id)
+        or version.is_quarantined_for(service.id)
+    ):
         return False
     if version.id in service.secret_ids:
         return rollout.baked or (

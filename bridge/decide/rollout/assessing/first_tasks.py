@@ -70,7 +70,7 @@ def quarantine_on_first_task_failure(
                 by,
                 at,
                 failure,
-                tries=RetriesWithoutVerdict(frame=service.frame, at=at),
+                tries=RetriesWithoutVerdict(template_hash=service.template_hash, at=at),
             )
             why = f"set aside for {service.name}: {failure}"
             put = {quarantine_label_name(service.id): mark.write()}
@@ -97,7 +97,11 @@ def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: Secre
     rollout that began with running tasks, or a credential that may be invalid.
     """
     service = rollout.service
-    if version.is_rollout_complete or version.is_quarantined_for(service.id) or service.torn:
+    if (
+        version.is_rollout_complete
+        or version.is_quarantined_for(service.id)
+        or service.is_inconsistent
+    ):
         return False
     if has_same_value_as_proven_version(rollout, version):
         return False
@@ -208,7 +212,7 @@ def quarantine_failed_alias_version(
         if version and binding.on_alias and not version.is_quarantined_for(rollout.service.id):
             staying[version.id] = version
     for version in staying.values():
-        failures = version.quarantines(QuarantineCause.FAILURE)
+        failures = version.quarantine_messages(QuarantineCause.FAILURE)
         if (
             version.is_rollout_complete
             or not failures

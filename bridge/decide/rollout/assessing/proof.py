@@ -84,10 +84,10 @@ def partly_proved_version(
 
 
 def _newest_version_if_candidate(target: SecretTarget, context: Context) -> SecretVersion | None:
-    if not target.mirrors or context.swarm.has_unparsed_objects:
+    if not target.versions or context.swarm.has_unparsed_objects:
         return None
-    newest = target.mirrors[0]
-    if newest.is_rollout_complete or newest.quarantined or newest.id in target.ended:
+    newest = target.versions[0]
+    if newest.is_rollout_complete or newest.quarantined or newest.id in target.retired_ids:
         return None
     return newest
 

@@ -78,7 +78,7 @@ def assess_service(
         phase=Phase.UNKNOWN,
         changes=tuple(changes),
         failures=failures,
-        lacks_tasks=observed.progress.lacks_tasks and not service.torn,
+        lacks_tasks=observed.progress.lacks_tasks and not service.is_inconsistent,
         baked_at=observed.baked_at,
         resting=len(observed.progress.runs.resting),
     )
@@ -99,7 +99,7 @@ def assess_service(
     # Judge them.
     for binding in bindings.values():
         conditions.report_findings_from_spec(rollout, binding)
-    if service.torn:
+    if service.is_inconsistent:
         rollout.status = _status_after_inconsistent_read(rollout)
     else:
         rollout.status = _judge_service(rollout)
@@ -299,7 +299,7 @@ def _exclude_already_baked_changes(
     # A failed health check is what their proof was meant to detect, so it counts against them.
     tasks = rollout.observed.progress.starts.tasks
     was_stopped = any(task.exited_with_0 or task.was_unhealthy for task in tasks)
-    if latest.back or was_stopped or not has_proof:
+    if latest.is_rollback or was_stopped or not has_proof:
         return list(changes)
     return [
         c for c in changes if parse_seconds(c.record.at) + settings.bake > parse_seconds(latest.at)
@@ -474,7 +474,9 @@ def _record_that_tasks_cannot_start(
         # If no node takes any task, Swarm would never place those that waited through a rollback.
         is_own_update = change.matches_task_template(service) and not change.began_without_tasks
         rolls_back = is_own_update and not hindrance.no_node_fits
-        records.label_that_tasks_cannot_start(rollout, change.version, hindrance, back=rolls_back)
+        records.label_that_tasks_cannot_start(
+            rollout, change.version, hindrance, is_rollback=rolls_back
+        )
     # The service counts towards max_in_flight until its block is written (I7).
     return replace(rollout.status, phase=Phase.BLOCKED, in_flight=len(rollout.notes) > notes_before)
 
@@ -516,7 +518,7 @@ def _report_progressing(rollout: ServiceRollout, changes: _Changes) -> RolloutSt
         # No event announces that the last old task has stopped.
         rollout.wake.append(next_check_for_stopped_tasks_at(service, watch, context.now))
 
-    only_rollbacks = all(change.record.back for change in changes)
+    only_rollbacks = all(change.record.is_rollback for change in changes)
     if only_rollbacks or service.update == UpdateState.ROLLBACK_STARTED:
         return replace(rollout.status, phase=Phase.ROLLING_BACK, in_flight=True)
     return replace(rollout.status, phase=Phase.PROGRESSING, in_flight=True)

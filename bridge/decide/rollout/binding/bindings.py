@@ -65,9 +65,10 @@ class Binding:
         swap: The change to make to the spec's secret references; None if no change is needed or
             possible.
         hold: The reason why a needed change is impossible, if any.
-        back: The reason for a rollback; empty if none is due.
+        rollback_reason: The reason for a rollback; empty if none is due.
         alone: Whether ``wanted`` is a suspect, which is tried without any other change.
-        ends: A warning that a plain file will replace a templated Docker secret; else empty.
+        templating_warning: A warning that a plain file will replace a templated Docker secret; else
+            empty.
         on_alias: Whether the spec names a configured alias of the secret.
         unknown_alias: The name of an alias in the spec that holds no known version; else None.
         damage: How the spec is broken; None if no damage is known.
@@ -90,9 +91,9 @@ class Binding:
     files: ServiceFiles
     swap: Swap | None = None
     hold: Hold | None = None
-    back: str = ""
+    rollback_reason: str = ""
     alone: bool = False
-    ends: str = ""
+    templating_warning: str = ""
     on_alias: bool = False
     unknown_alias: str | None = None
     damage: SpecDamage | None = None
@@ -113,12 +114,7 @@ class Binding:
 
         That version is quarantined, or tasks with it cannot start.
         """
-        return bool(self.back)
-
-    @property
-    def rollback_reason(self) -> str | None:
-        """The reason for a rollback; None if none is due."""
-        return self.back or None
+        return bool(self.rollback_reason)
 
     @property
     def is_expiring(self) -> bool:
@@ -135,7 +131,7 @@ class Binding:
     @property
     def has_invalid_credential(self) -> bool:
         """Whether the credential in the service's spec is retired, revoked or expired."""
-        return self.current is not None and self.current.id in self.target.ended
+        return self.current is not None and self.current.id in self.target.retired_ids
 
     @property
     def credential_may_be_lost(self) -> bool:
@@ -235,7 +231,7 @@ def bindings_by_service(
         listed = {mapping.service: mapping.files for mapping in reversed(secret.services)}
         unlisted_ids = own_ids.union(removed_version_ids_still_referenced(target, swarm))
         has_failures = any(
-            version.quarantined or version.failure_cleared_at for version in target.mirrors
+            version.quarantined or version.failure_cleared_at for version in target.versions
         )
         for service in _services_that_use_secret_or_are_listed(unlisted_ids, listed, swarm):
             entries = listed.get(service.name, ())
@@ -367,7 +363,7 @@ def _with_retry_that_may_end_outage(
     service, target = binding.service, binding.target
     if binding.is_rollback or binding.repair:
         return binding
-    for version in target.mirrors:
+    for version in target.versions:
         if not should_retry_as_repair(version, service, context) or target.why_withheld(version):
             continue
         if version == binding.wanted:
@@ -445,7 +441,10 @@ def _make_binding(
             _warning_if_templated_secret_is_replaced(binding, None, swarm) if target.create else ""
         )
         return replace(
-            binding, files=ServiceFiles(references=references), hold=files.hold, ends=warning
+            binding,
+            files=ServiceFiles(references=references),
+            hold=files.hold,
+            templating_warning=warning,
         )
     if withheld := _binding_if_version_is_withheld(binding, wanted):
         return withheld
@@ -469,16 +468,16 @@ def _should_keep_current_version(
     service. Say that v3 is set aside in that way, ``wanted`` is v2, and the service has v1. An
     update would only exchange one outdated version for another.
     """
-    if awaits_verdict_on_suspect(current, service) and current in target.mirrors:
+    if awaits_verdict_on_suspect(current, service) and current in target.versions:
         return True  # any write would replace the suspect's one try
-    if wanted is None or wanted is target.mirrors[0] or current not in target.mirrors:
+    if wanted is None or wanted is target.versions[0] or current not in target.versions:
         return False
     # If an adoption keeps newer versions from the service, ``wanted`` is outdated itself. An update
     # to it would only undo somebody's choice of another hand-made version.
     marked_ids = target.ids_quarantined_by_adoption(service.id)
     if current.is_quarantined_for(service.id) and current.id not in marked_ids:
         return False  # the service must leave it
-    return any(v.id in marked_ids and wanted.order < v.order for v in target.mirrors)
+    return any(v.id in marked_ids and wanted.order < v.order for v in target.versions)
 
 
 def _references_only_this_version(
@@ -515,7 +514,7 @@ def _binding_if_version_is_withheld(binding: Binding, wanted: SecretVersion) -> 
         return None
     references = service.references_to(version.id for version in target.all_versions)
     binding = replace(binding, files=ServiceFiles(references=references))
-    if wanted != target.mirrors[0]:
+    if wanted != target.versions[0]:
         return binding  # a newer version is quarantined, and a hold would hide that
     reason = _REASON_BY_DELETION[target.deletion_of(wanted)]
     if wanted.is_gone and wanted.quarantined:
@@ -546,7 +545,7 @@ def _binding_for_roll_forward(
         binding.name, wanted.id, wanted.docker_name, wanted.available_files
     )
     warning = _warning_if_templated_secret_is_replaced(binding, wanted, swarm)
-    return replace(binding, swap=swap, alone=alone, ends=warning)
+    return replace(binding, swap=swap, alone=alone, templating_warning=warning)
 
 
 def _needs_file_update_now(files: ServiceFiles, version: SecretVersion, apply_fields: bool) -> bool:
@@ -584,9 +583,13 @@ def _must_not_move_to_version(binding: Binding, wanted: SecretVersion) -> bool:
     secret.
     """
     current = binding.current
-    if current and current in binding.target.mirrors:
+    if current and current in binding.target.versions:
         return wanted.order < current.order or awaits_verdict_on_suspect(current, binding.service)
-    return current is not None and current.outlived and wanted.was_created_in_vault_before(current)
+    return (
+        current is not None
+        and current.is_lost_in_restore
+        and wanted.was_created_in_vault_before(current)
+    )
 
 
 def _binding_for_rollback(
@@ -605,7 +608,7 @@ def _binding_for_rollback(
         configured = binding.files
         if not (configured.hold or _missing_file_message(configured, source)):
             files, missing = configured, ""  # the version has only the configured files
-    binding = replace(binding, files=files, wanted=version, back=rollback.why)
+    binding = replace(binding, files=files, wanted=version, rollback_reason=rollback.why)
     if missing:
         message = f"{current.docker_name} is set aside ({rollback.why}), and {missing}"
         step = Step(f"configure the files of {binding.name} as they were then")
@@ -643,14 +646,18 @@ def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Bin
         or not current.is_quarantined_for(service.id, *FAILURE_CAUSES)
     ):
         return None
-    newer = {version.id for version in target.mirrors if current.order < version.order}
-    rollback = rollback_target(service, replace(target, ended=target.ended | newer), current, swarm)
+    newer = {version.id for version in target.versions if current.order < version.order}
+    rollback = rollback_target(
+        service, replace(target, retired_ids=target.retired_ids | newer), current, swarm
+    )
     if rollback is None:
         return None
     files = ServiceFiles(
         references=service.references_to(version.id for version in target.all_versions)
     )
-    unchanged = replace(binding, swap=None, hold=None, alone=False, ends="", postponed=binding)
+    unchanged = replace(
+        binding, swap=None, hold=None, alone=False, templating_warning="", postponed=binding
+    )
     unchanged = replace(unchanged, is_repair=False, repair=None)
     change = _binding_for_rollback(unchanged, files, current, rollback)
     return change if change.swap else None

@@ -64,7 +64,7 @@ def _must_leave_retired_version(
     if not did_operator_roll_back_to_version(current, service, target, context.swarm):
         return True
     # The version to which an operator went back is damage only if it is known not to work.
-    return current.id in target.ended or context.health_of(service).needs_repair
+    return current.id in target.retired_ids or context.health_of(service).needs_repair
 
 
 def fails_on_value_declared_unused(
@@ -163,7 +163,7 @@ def versions_that_may_repair_spec(
 
     if current and not current.quarantined and may_have(current):
         yield current  # its alias, or its other files, may be all that the service lacks
-    for version in target.mirrors:
+    for version in target.versions:
         works_here = version.has_baked(service.id) and not version.quarantined
         if (version.is_rollout_complete or works_here) and may_have(version):
             yield version

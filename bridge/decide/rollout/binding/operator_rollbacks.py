@@ -58,7 +58,7 @@ def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterato
         for service in swarm.services_by_secret.get(version.id, ()):
             if (
                 not _spec_shows_manual_rollback(version, service, target)
-                or version.id in target.ended
+                or version.id in target.retired_ids
             ):
                 continue
             if is_retired(version, target) and not _has_operator_rollback_label(

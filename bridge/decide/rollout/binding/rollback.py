@@ -83,7 +83,7 @@ class _RollbackInput:
         return self.service.id
 
     def quarantine_cause(self, version: SecretVersion) -> QuarantineCause | None:
-        mark = version.asides.get(self.service_id)
+        mark = version.quarantines.get(self.service_id)
         return mark.by if mark else None
 
     def older_usable_versions(self) -> list[SecretVersion]:
@@ -92,7 +92,7 @@ class _RollbackInput:
         Newer versions come before older ones, and versions that have failed come last.
         """
         return rollback_targets(
-            self.target.mirrors, self.current, HandoutPurpose.ROLLBACK, self.facts_of
+            self.target.versions, self.current, HandoutPurpose.ROLLBACK, self.facts_of
         )
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
@@ -105,7 +105,7 @@ class _RollbackInput:
             self.target.facts_of(version),
             service_id=self.service_id,
             service_had_it=was_baseline or version.has_baked(self.service_id),
-            is_newer=version in self.target.mirrors and self.current.order < version.order,
+            is_newer=version in self.target.versions and self.current.order < version.order,
         )
 
 
@@ -125,12 +125,12 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
     """
     target = case.target
     record = case.record
-    if record is None or record.back or record.baseline_ids & target.ended:
+    if record is None or record.is_rollback or record.baseline_ids & target.retired_ids:
         return None
-    unusable = (version for version in target.mirrors if version.id in target.ended)
+    unusable = (version for version in target.versions if version.id in target.retired_ids)
     if not record.before and any(version.has_baked(case.service_id) for version in unusable):
         return None  # it has run with the file since, and a rollback must not take that away (I3)
-    for version in target.mirrors:
+    for version in target.versions:
         if version.id not in record.baseline_ids:
             continue
         if version.rolled_back or case.quarantine_cause(version) not in (
@@ -220,7 +220,7 @@ def _older_version_if_baseline_unusable(case: _RollbackInput) -> SecretVersion |
     )
     if baseline == () and not had_file:
         return None  # the service has never had the file, so it can go without
-    if case.current.records[service_id].back:
+    if case.current.records[service_id].is_rollback:
         return None  # a blocked rollback goes no further
     return next(iter(case.older_usable_versions()), None)
 
@@ -246,8 +246,12 @@ def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretV
         return None  # the version that the operator chose would fail again
     if mark and mark.by == QuarantineCause.SERVICE and current.is_rollout_complete:
         return None  # the service would alternate between two such versions for ever
-    for version in case.target.mirrors:
-        if version == current or version.is_quarantined_for_all or version.id in case.target.ended:
+    for version in case.target.versions:
+        if (
+            version == current
+            or version.is_quarantined_for_all
+            or version.id in case.target.retired_ids
+        ):
             continue
         if (
             version.is_rollout_complete
@@ -296,7 +300,7 @@ def rollback_target(
         record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
         case = _RollbackInput(service, target, current, swarm, record)
         return _rollback_from_version_that_failed_elsewhere(case, failure)
-    if not (block or mark) or current not in target.mirrors:
+    if not (block or mark) or current not in target.versions:
         return None
     record = current.open_rollout_record(service.id)
     case = _without_withheld_versions(_RollbackInput(service, target, current, swarm, record))
@@ -308,7 +312,7 @@ def _rollback_from_blocked_or_quarantined_version(
 ) -> Rollback | None:
     service, target, current = case.service, case.target, case.current
     is_open = current.is_rolling_to(service.id)
-    if block and block.back and is_open:
+    if block and block.is_rollback and is_open:
         rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
         if rollback and not _restores_expiring_credential(rollback, case):
             return rollback
@@ -336,9 +340,11 @@ def _without_withheld_versions(case: _RollbackInput) -> _RollbackInput:
     if wanted and wanted.id in ids:
         # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
         ids |= {
-            v.id for v in target.mirrors if current.order < v.order and not v.is_quarantined_for_all
+            v.id
+            for v in target.versions
+            if current.order < v.order and not v.is_quarantined_for_all
         }
-    return replace(case, target=replace(target, ended=target.ended | ids))
+    return replace(case, target=replace(target, retired_ids=target.retired_ids | ids))
 
 
 def _failure_elsewhere_to_avoid(
@@ -353,14 +359,14 @@ def _failure_elsewhere_to_avoid(
         return None
     if current.is_rollout_complete or current.has_baked(service.id):
         return None
-    for service_id, why in current.quarantines(QuarantineCause.FAILURE).items():
+    for service_id, why in current.quarantine_messages(QuarantineCause.FAILURE).items():
         other = swarm.service_by_id.get(service_id)
         return f"it failed on {other.name if other else 'another service'}: {why}"
     return None
 
 
 def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str) -> Rollback | None:
-    if case.current not in case.target.mirrors:
+    if case.current not in case.target.versions:
         return None
     case = _without_withheld_versions(case)
     # This restarts no task, so it does not wait to see whether a newer version may follow at once.
@@ -434,7 +440,7 @@ def awaits_verdict_on_suspect(version: SecretVersion, service: Service) -> bool:
     be the cause of a failure too. A newer version then need not wait for the try to end.
     """
     record = version.open_rollout_record(service.id)
-    is_intact = record is not None and service.matches_template_hash(record.frame)
+    is_intact = record is not None and service.matches_template_hash(record.template_hash)
     return is_intact and is_suspect_being_tried_alone(version, service.id)
 
 
@@ -443,8 +449,8 @@ def no_rollback_target_message(
 ) -> str:
     """Return the message for a service that must leave its version, but has no rollback target."""
     message = f"{current.docker_name} is set aside ({why}), and there is no other version"
-    for version in target.mirrors:
-        mark = version.asides.get(service.id)
+    for version in target.versions:
+        mark = version.quarantines.get(service.id)
         if version != current and mark and mark.by != QuarantineCause.OPERATOR:
             message += f" that works: {service.name} failed on {version.docker_name} ({mark.why})"
             break
@@ -474,12 +480,12 @@ def may_service_itself_be_at_fault(
 
     Another version would then probably fail too.
     """
-    mark = version.asides.get(service_id)
+    mark = version.quarantines.get(service_id)
     if mark is None or mark.by not in FAILURE_CAUSES:
         return False
     if mark.by != QuarantineCause.FAILURE:
         return True  # the verdict itself doubts that the version is the cause
-    for other in target.mirrors:
+    for other in target.versions:
         if other == version:
             continue
         if other.is_quarantined_for(service_id, QuarantineCause.SERVICE):
@@ -494,8 +500,8 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
 
     The bridge does not roll back to such a version by itself, but an operator may.
     """
-    for version in target.mirrors:
-        sound = not (version.quarantined or version.id in target.ended or version.is_gone)
+    for version in target.versions:
+        sound = not (version.quarantined or version.id in target.retired_ids or version.is_gone)
         if sound and version.order < current.order and target.why_withheld(version):
             return version
     return None
@@ -513,21 +519,21 @@ def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Ste
     if former is None:
         return None
     # A rollback keeps out earlier writes too, which may not be mirrored yet.
-    may_hide_a_write = any(version.rollback for version in target.mirrors)
+    may_hide_a_write = any(version.rollback for version in target.versions)
     if former == target.rolled_back[0] and not may_hide_a_write:
         return None
     text = f"keep all services on {former.docker_name}, and newer versions out"
-    return Step(text, Command("rollback", to=rollback_argument_for(former, target.mirrors)))
+    return Step(text, Command("rollback", to=rollback_argument_for(former, target.versions)))
 
 
 def steps_to_undo_rollback(target: SecretTarget, service_id: str) -> Steps:
     """Return the advice on how to undo an operator's rollback, if there was one."""
     if step := step_to_restore_former_version(target, service_id):
         return (step,)
-    for version in target.mirrors:
-        mark = version.asides.get(service_id)
+    for version in target.versions:
+        mark = version.quarantines.get(service_id)
         if version.rolled_back or (mark and mark.by == QuarantineCause.OPERATOR):
-            if version.id in target.ended:
+            if version.id in target.retired_ids:
                 return (ROTATE,)
             return (
                 Step(f"let it have {version.docker_name} again", Command("resume")),

@@ -77,7 +77,7 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         if latest and is_retry_after_failed_task_start(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
             _, mark = latest
-            retry = replace(mark, at=at, seen="", back=False, again=True)
+            retry = replace(mark, at=at, fingerprint="", is_rollback=False, again=True)
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
             why = "its failure may have had another cause, so it is tried alone"
@@ -108,7 +108,7 @@ def _retry_counts_including_this_update(
     if tries is None or not is_retry_without_verdict(binding):
         return tries
     return RetriesWithoutVerdict(
-        frame=service.frame,
+        template_hash=service.template_hash,
         at=timestamp(rollout.context.now),
         count=highest_retry_count(rollout) + 1,
         on_healthy=tries.on_healthy + (not binding.may_end_outage),
@@ -169,7 +169,7 @@ def _new_rollout_record(
         before=(),
         index=service.index,
         at=timestamp(rollout.context.now),
-        frame=service.frame,
+        template_hash=service.template_hash,
         unhealthy=_is_already_failing_before_update(rollout, binding, version),
         started=service.update_started,
         baked=version.has_baked(service.id),
@@ -182,7 +182,7 @@ def _new_rollout_record(
     if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
         # no file at first, and that fact is kept.
-        return replace(record, back=inherited != ())
+        return replace(record, is_rollback=inherited != ())
     if binding.may_end_outage or is_retry_without_verdict(binding):
         record = replace(record, unhealthy=binding.may_end_outage)
     elif replaced:
@@ -201,7 +201,7 @@ def _should_next_rollout_keep_baseline(record: RollRecord, version: SecretVersio
     failure of v3 leads back to v1, the baseline in ``record``. False means that it leads back to
     v2.
     """
-    if record.back:
+    if record.is_rollback:
         return False
     if record.untried and version.is_rollout_complete:
         return False  # others proved it while this service had no task, so it is the baseline
@@ -263,7 +263,7 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
         return False  # that update has yet to be sent
     # A record that predates an operator's request, or a failure, belongs to an earlier rollout.
     mark = current.quarantine_for(service_id) if current and binding.is_rollback else None
-    causes = (cause.at for cause in (mark, wanted.asked) if cause)
+    causes = (cause.at for cause in (mark, wanted.operator_request) if cause)
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
@@ -279,7 +279,7 @@ def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> Secr
         done="",
         unhealthy=False,
         index=service.index,
-        frame=service.frame,
+        template_hash=service.template_hash,
         started=service.update_started,
     )
     why = f"{service.name} has tasks again, which are the first ones on it"
@@ -302,7 +302,7 @@ def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
     record = replace(change.record, done=timestamp(rollout.context.now), untried=deferred)
     put = {ROLL + service.id: record.write()}
     drop: frozenset[str] = frozenset()
-    mark = version.asides.get(service.id)
+    mark = version.quarantines.get(service.id)
     # only an operator lifts an operator's quarantine
     if mark and mark.by != QuarantineCause.OPERATOR:
         drop |= {quarantine_label_name(service.id)}
@@ -324,7 +324,7 @@ def forget_counts_of_jobs_scaled_up(rollouts: Iterable[ServiceRollout]) -> Itera
         job = rollout.service
         if job.always_restarts or not job.desired_tasks:
             continue
-        if job.torn or rollout.ready or rollout.notes:
+        if job.is_inconsistent or rollout.ready or rollout.notes:
             continue  # another write of this cycle may concern the same label
         for binding in rollout.bindings.values():
             for version in binding.target.all_versions:
@@ -403,7 +403,7 @@ def quarantine(
         version, rollout
     ):
         tries = version.retry_record_for(service.id) or RetriesWithoutVerdict(
-            frame=service.frame, at=at
+            template_hash=service.template_hash, at=at
         )
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
@@ -424,7 +424,7 @@ def _can_issue_replacement_credential(version: SecretVersion, rollout: ServiceRo
     if not version.leased:
         return False
     source = version.identity.source
-    if source.ending != InvalidatedBy.ROTATION or source.is_renewed_by_vault:
+    if source.invalidation != InvalidatedBy.ROTATION or source.is_renewed_by_vault:
         return True
     # A static pair has no third role, so none is idle if another service keeps this password.
     mappings = rollout.bindings[version.secret].target.secret.services
@@ -455,15 +455,15 @@ def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -
 
 
 def label_that_tasks_cannot_start(
-    rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, back: bool
+    rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, is_rollback: bool
 ) -> None:
     """Label a version to say that the service's new tasks could not start.
 
-    ``back`` says whether the service is to be rolled back.
+    ``is_rollback`` says whether the service is to be rolled back.
     """
     service = rollout.service
     existing = version.blocked_rollout_to(service.id)
-    if existing and existing.reason == cause.reason and (back or not existing.back):
+    if existing and existing.reason == cause.reason and (is_rollback or not existing.is_rollback):
         # Already marked. If the label says to stay, getting tasks later causes no rollback.
         return
     if existing:
@@ -477,8 +477,8 @@ def label_that_tasks_cannot_start(
         why=cause.why,
         at=timestamp(rollout.context.now),
         tries=tries,
-        seen=hash_of_task_start_conditions(rollout),
-        back=back,
+        fingerprint=hash_of_task_start_conditions(rollout),
+        is_rollback=is_rollback,
         short_run=cause.short_run,
     )
     why = f"the roll of {service.name} to it is blocked: {cause.why}"
@@ -499,7 +499,7 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
     blocks = [
         (version, mark)
         for binding in rollout.bindings.values()
-        for version in binding.target.mirrors
+        for version in binding.target.versions
         if (mark := version.blocks.get(rollout.service.id))
     ]
     return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
@@ -514,7 +514,9 @@ def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
     service = rollout.service
     mappings = (m for binding in rollout.bindings.values() for m in binding.target.secret.services)
     files = (repr(mapping) for mapping in mappings if mapping.service == service.name)
-    template_hash = service.forced_template_hash or service.frame  # a restart may unblock it too
+    template_hash = (
+        service.forced_template_hash or service.template_hash
+    )  # a restart may unblock it too
     text = " ".join((rollout.context.swarm.nodes, template_hash, service.setup, *files))
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
@@ -535,7 +537,7 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
     for version in versions:
         if record := version.records.get(service.id):
             times.append(record.done or record.at)
-        if mark := version.asides.get(service.id):
+        if mark := version.quarantines.get(service.id):
             times.append(mark.at)
         if blocked := version.blocks.get(service.id):
             times.append(blocked.at)
@@ -569,12 +571,12 @@ def drop_records_of_failed_versions_never_run(
 
     After a `retry`, such a service would seem to have been moved away from the version by hand.
     """
-    for version in target.mirrors:
+    for version in target.versions:
         if not version.failed_service_ids:
             continue
         drop = set()
         for service in (rollout.service for rollout in rollouts):
-            has_left = version.id not in service.secret_ids and not service.torn
+            has_left = version.id not in service.secret_ids and not service.is_inconsistent
             if has_left and version.is_unproved_for_lack_of_tasks(service.id):
                 drop.add(ROLL + service.id)
         if drop:
@@ -590,7 +592,7 @@ def _needs_rollout_record(service: Service, version: SecretVersion, target: Secr
     The record is needed while the service has the version or should get it. It is also needed while
     Swarm may roll back to the version, because the bridge reads the record to judge that rollback.
     """
-    if service.torn or version.id in service.secret_ids:
+    if service.is_inconsistent or version.id in service.secret_ids:
         return True
     is_open = any(
         v.open_rollout_record(service.id) for v in target.all_versions if v.id in service.secret_ids
@@ -623,9 +625,9 @@ def drop_obsolete_blocked_labels(
 def _needs_blocked_label(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
     if version in target.others:
         return False  # a version from a former path, or from before a restore, is never retried
-    if service.torn:
+    if service.is_inconsistent:
         return True  # an inconsistent read proves nothing
-    newer = [other for other in target.mirrors if version.order < other.order]
+    newer = [other for other in target.versions if version.order < other.order]
     for other in (version, *newer):
         if other.id in service.secret_ids and not other.open_rollout_record(service.id):
             return False  # the service has baked on this version, or on a newer one

@@ -103,7 +103,7 @@ def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRo
         return False
     if tries and tries.is_late:
         return True  # until its verdict has returned
-    if tries and not service.matches_template_hash(tries.frame):
+    if tries and not service.matches_template_hash(tries.template_hash):
         return False  # a release has ended its tries
     return time_last_up_before_update(version, service.id) is not None and not rollout.has_stayed_up
 
@@ -254,7 +254,7 @@ def _next_retry_expected_at(rollout: ServiceRollout, binding: Binding) -> float 
     Return None if that time has passed, or if missing tasks must come up first.
     """
     at = _retry_backoff_ends_at(rollout, binding)
-    starts = [task.seen for task in rollout.observed.tasks if task.running]
+    starts = [task.state_at for task in rollout.observed.tasks if task.running]
     if not binding.may_end_outage:
         if len(starts) < rollout.service.desired_tasks:
             return None
@@ -354,7 +354,7 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
     if failed_release_of(rollout):
         return False  # the update has brought that release too
     targets = (rollout.bindings[change.secret].target for change in status.changes)
-    return not any(version.rolled_back for target in targets for version in target.mirrors)
+    return not any(version.rolled_back for target in targets for version in target.versions)
 
 
 def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
@@ -373,7 +373,7 @@ def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | Non
         tries = version.retry_record_for(service.id)
         is_open = (
             tries
-            and service.matches_template_hash(tries.frame)
+            and service.matches_template_hash(tries.template_hash)
             and version.will_be_retried_on(service.id)
         )
         if (is_open or is_rolled_back) and service.woken != token and rollout.has_stayed_up:

@@ -56,8 +56,8 @@ def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
     for binding in rollout.bindings.values():
         if not binding.fails_on_unused_value:
             continue
-        for version in binding.target.mirrors:
-            is_rolled_back = service.id in version.quarantines(QuarantineCause.OPERATOR)
+        for version in binding.target.versions:
+            is_rolled_back = service.id in version.quarantine_messages(QuarantineCause.OPERATOR)
             if is_rolled_back and version.id not in service.secret_ids:
                 why = f"{service.name} fails on its former value, which may be revoked"
                 records.lift_quarantine(rollout, version, why)
@@ -112,7 +112,7 @@ def _changes_to_judge_with_reverted_credential(
     return [
         change
         for change in others
-        if not (change.record.back or change.version.is_rollout_complete)
+        if not (change.record.is_rollback or change.version.is_rollout_complete)
     ]
 
 
@@ -158,7 +158,7 @@ def _tasks_exited_despite_valid_credentials(
     ended_ids: set[str] = set()
     for binding in rollout.bindings.values():
         if binding.name != version.secret:
-            ended_ids |= binding.target.ended
+            ended_ids |= binding.target.retired_ids
     exits = tasks_with_unexpected_exits(rollout.service, version, rollout.context)
     return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
@@ -170,7 +170,7 @@ def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool
     if the version is not yet good, and the service crashed on it after the bake.
     """
     later = (other.record for other in rollout.status.changes if other.secret == change.secret)
-    if any(record.back and record.index > change.record.index for record in later):
+    if any(record.is_rollback and record.index > change.record.index for record in later):
         return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
     if not change.record.done:
         return change.record.index != rollout.service.index
@@ -228,7 +228,7 @@ def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozense
             PreviousSpec.
     """
     for version in rollout.versions:
-        mark = version.asides.get(rollout.service.id)
+        mark = version.quarantines.get(rollout.service.id)
         if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
             why = f"an operator rolled {rollout.service.name} forward to it again"
@@ -262,7 +262,7 @@ def _versions_possibly_deployed_after_adoption(rollout: ServiceRollout) -> list[
     for binding in rollout.bindings.values():
         if binding.current is None or not binding.current.adopted:
             continue
-        for version in binding.target.mirrors:
+        for version in binding.target.versions:
             is_known = service.id in version.records or version.is_quarantined_for(service.id)
             if not is_known and version.id not in service.secret_ids:
                 versions.append(version)
@@ -282,16 +282,16 @@ def _does_manual_rollback_reject_version(
     """
     binding = rollout.bindings[version.secret]
     current, target = binding.current, binding.target
-    if current and current.id in target.ended:
+    if current and current.id in target.retired_ids:
         return False  # it led to a retired credential, on which the service would stay broken
     if binding.fails_on_unused_value:
         return False  # it led to a value that seems to be revoked
     if binding.names_removed_secret and (current is None or current.is_gone):
         return False  # it led to a Docker secret that was removed, so no task can start
-    if current and current in target.mirrors and version.order < current.order:
+    if current and current in target.versions and version.order < current.order:
         return False  # it led to a newer version
     # An older version stands in for it, if the bridge skipped the update for their equal value.
-    had = (other for other in target.mirrors if other.id in previous)
+    had = (other for other in target.versions if other.id in previous)
     return any(version in (v, *_later_versions_skipped_for_same_value(v, rollout)) for v in had)
 
 
@@ -301,7 +301,7 @@ def _later_versions_skipped_for_same_value(
     """Return the later versions whose rollout the service skipped, as their value was the same."""
     kept_ids = {file.id for file in version.files.values()}
     skipped = []
-    for other in rollout.bindings[version.secret].target.mirrors:
+    for other in rollout.bindings[version.secret].target.versions:
         record = other.records.get(rollout.service.id)
         if record and record.skipped and other.unchanged & kept_ids:
             skipped.append(other)
@@ -316,7 +316,7 @@ def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
     service = rollout.service
     changes = []
     for binding in rollout.bindings.values():
-        for version in binding.target.mirrors:
+        for version in binding.target.versions:
             record = version.records.get(service.id)
             if record is None or version.id in service.secret_ids:
                 continue

@@ -32,7 +32,7 @@ def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
     if service.is_job:
         return  # no rollout can try a version on it
     for binding in rollout.bindings.values():
-        for version in binding.target.mirrors:
+        for version in binding.target.versions:
             if version == binding.current:
                 break
             mark = version.quarantine_for(service.id)
@@ -57,7 +57,7 @@ def _can_verdict_still_change(
         return False  # this cycle has judged it already
     if not version.is_quarantined_for_all:
         return True
-    if rollout.service.id in version.quarantines(QuarantineCause.SERVICE):
+    if rollout.service.id in version.quarantine_messages(QuarantineCause.SERVICE):
         return False  # it is revised for this service, and stays set aside for all
     # A quarantine for all services may be the verdict of another one.
     return rollout.health.has_crashed(having=[version.id])
@@ -133,7 +133,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
     the cause.
     """
     health = rollout.health
-    if mark.tries and not rollout.service.matches_template_hash(mark.tries.frame):
+    if mark.tries and not rollout.service.matches_template_hash(mark.tries.template_hash):
         return False
     # A rollback may begin with another slot than the one that Swarm has given up on.
     is_starting = any(task.live and not task.should_stop for task in tasks)

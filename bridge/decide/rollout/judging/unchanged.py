@@ -16,7 +16,7 @@ def has_same_value_as_proven_version(rollout: ServiceRollout, version: SecretVer
     """
     service_id = rollout.service.id
     target = rollout.bindings[version.secret].target
-    older = [other for other in target.mirrors if other.order < version.order]
+    older = [other for other in target.versions if other.order < version.order]
     baseline_ids = version.baseline_ids(service_id)
     if baseline_ids is not None:
         former = next((other for other in older if baseline_ids == {other.id}), None)

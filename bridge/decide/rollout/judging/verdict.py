@@ -111,7 +111,7 @@ def _invalid_credential_of_other_secret(
         credential = updated.get(name, binding.current)
         if name == version.secret or credential is None:
             continue
-        if credential.id in binding.target.ended | binding.target.presumed_expired_ids:
+        if credential.id in binding.target.retired_ids | binding.target.presumed_expired_ids:
             return credential
         if credential == binding.current and binding.credential_may_be_lost:
             return credential
@@ -149,10 +149,10 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     not count.
     """
     rollout, service_id = failure.rollout, failure.rollout.service.id
-    mark = version.asides.get(service_id)
+    mark = version.quarantines.get(service_id)
     if mark and (mark.tried or mark.by != QuarantineCause.SUSPECT):
         return False  # a version gets one try alone, and no more (I11)
-    versions = rollout.bindings[version.secret].target.mirrors
+    versions = rollout.bindings[version.secret].target.versions
     never_baked = any(
         v.open_rollout_record(service_id) for v in versions if v.order < version.order
     )
@@ -189,7 +189,7 @@ def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChang
 
 
 def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
-    mark = version.asides.get(failure.rollout.service.id)
+    mark = version.quarantines.get(failure.rollout.service.id)
     return mark is not None and mark.tried
 
 
@@ -205,9 +205,9 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
         if other.id == version.id:
             continue
         record = other.open_rollout_record(service_id)
-        if service_id in other.asides:
+        if service_id in other.quarantines:
             return True  # it is quarantined for this service
-        if record and record.back:
+        if record and record.is_rollback:
             return True  # the credential that the service was rolled back to may have expired
         if not record and other.secret == version.secret:
             continue  # a stack deploy brought it, and the failed tasks did not have it
@@ -270,7 +270,7 @@ def judge_failed_update(failure: FailedUpdate) -> None:
                 reason = reason_for_task_start_error(failure.start_error)
                 why = f"Swarm rolled the service back ({failure.start_error})"
                 cause = StartObstacle(reason, why, short_run=failure.short_run)
-                records.label_that_tasks_cannot_start(rollout, version, cause, back=True)
+                records.label_that_tasks_cannot_start(rollout, version, cause, is_rollback=True)
                 steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
                 rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
             case BlamelessVerdict.TEMPLATE_CHANGED:
@@ -318,8 +318,8 @@ def _report_and_quarantine_version(
     if _was_service_unhealthy_before_update(failure, version):
         why += ". The service was already unhealthy"
     rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
-    everywhere = rollout.context.rollout.all_go_back and by == QuarantineCause.FAILURE
-    existing = version.asides.get("" if everywhere else rollout.service.id)
+    everywhere = rollout.context.rollout.rolls_back_all and by == QuarantineCause.FAILURE
+    existing = version.quarantines.get("" if everywhere else rollout.service.id)
     if existing is None or existing.by != by:
         records.quarantine(
             rollout,
@@ -343,7 +343,7 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     if failure.reverted:
         # Without a mark the version would be rolled out again.
-        is_newest = version in rollout.bindings[version.secret].target.mirrors[:1]
+        is_newest = version in rollout.bindings[version.secret].target.versions[:1]
         undecided = is_newest and _was_service_unhealthy_before_update(failure, version)
         records.quarantine(
             rollout, version, QuarantineCause.SERVICE, failure.why, undecided=undecided
@@ -373,13 +373,13 @@ def _did_version_become_good_without_service(rollout: ServiceRollout, change: Se
     never reported as unused, so its value should still work as a rollback target.
     """
     version, record, service = change.version, change.record, rollout.service
-    if record.back or record.baked or record.untried or record.repairs:
+    if record.is_rollback or record.baked or record.untried or record.repairs:
         return False
     if not 0 < service.created < parse_seconds(version.good):
         return False
     target = rollout.bindings[change.secret].target
     baseline = (
-        v for v in target.mirrors if v.id in record.baseline_ids and v.order < version.order
+        v for v in target.versions if v.id in record.baseline_ids and v.order < version.order
     )
     return any(
         v.is_rollout_complete and not v.quarantined and not target.why_withheld(v) for v in baseline

@@ -53,8 +53,10 @@ def report_findings_from_spec(rollout: ServiceRollout, binding: Binding) -> None
         rollout.add_finding(notice.as_finding(Rank.FIELDS_CHANGED, State.SYNCED))
     if files.shared and (files.changes or files.adds) and not binding.hold:
         rollout.notices.append(binding.make_hold(Reason.FIELDS_SHARED, files.shared))
-    if binding.ends:
-        rollout.notices.append(binding.make_hold(Reason.TEMPLATING_ENDS, binding.ends))
+    if binding.templating_warning:
+        rollout.notices.append(
+            binding.make_hold(Reason.TEMPLATING_ENDS, binding.templating_warning)
+        )
 
     if binding.wanted is None or not (binding.current or binding.swap):
         # There is no version to give the service, so it is not synced.
@@ -115,14 +117,14 @@ def report_crash_loop(rollout: ServiceRollout) -> None:
     watched the tasks die.
     """
     service, loop = rollout.service, rollout.health.loop
-    if service.torn or service.update_would_rerun:
+    if service.is_inconsistent or service.update_would_rerun:
         return
     if loop is None:
         _report_suspected_crash_loop(rollout)
         return
     if loop.latest.failed_to_start:
         return  # a task that never started blocks the rollout instead
-    if loop.latest.seen < service.update_started + TIME_FOR_VERDICT:
+    if loop.latest.state_at < service.update_started + TIME_FOR_VERDICT:
         return  # a verdict says more, and `wait` ends with the first failure that it sees
     names = [
         name
@@ -321,10 +323,10 @@ def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:
 def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     """Report it if the secret's newest version is quarantined for the service."""
     target, service = binding.target, rollout.service
-    mark = target.mirrors[0].quarantine_for(service.id) if target.mirrors else None
+    mark = target.versions[0].quarantine_for(service.id) if target.versions else None
     if mark is None:
         return
-    newest = target.mirrors[0]
+    newest = target.versions[0]
     if binding.current == newest and not binding.swap:
         _report_failed_operator_rollback(rollout, binding)
         return
@@ -335,7 +337,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
     has_failed_here = False
     if mark.by in FAILURE_CAUSES:
         message = _describe_failed_version(rollout, binding, newest)
-        has_failed_here = service.id in newest.quarantines(*FAILURE_CAUSES)
+        has_failed_here = service.id in newest.quarantine_messages(*FAILURE_CAUSES)
     is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_service_ids
     steps = steps_to_retry_secrets_together(rollout, binding.name)
     if is_undecided:
@@ -375,7 +377,7 @@ def _report_quarantine_set_by_operator(
         steps = _steps_after_rollback_to_unused_version(binding, former)
     hold = binding.make_hold(Reason.SET_ASIDE, message, steps=steps)
     rollout.holds.append(hold)
-    if rollout.service.torn:
+    if rollout.service.is_inconsistent:
         return  # `rollback --wait` would take the finding for success, and the tasks are unknown
     rollout.add_finding(hold.as_finding(Rank.SET_ASIDE))
     if failure is None:
@@ -401,7 +403,7 @@ def _version_kept_after_adoption_message(binding: Binding, mark: Quarantine) -> 
         return mark.why
     name = f"the hand-made {current.docker_name}" if current.adopted else current.docker_name
     text = f"{service.name} still uses {name}"
-    if current.id in binding.target.mirrors[0].alike:
+    if current.id in binding.target.versions[0].alike:
         text += ", which differs only in a trailing newline"
     return text
 
@@ -412,7 +414,7 @@ def _steps_after_rollback_to_unused_version(binding: Binding, former: str) -> St
     ``former`` is that version's name. Since it was declared unused, its value may have been
     revoked. Tasks can stay up on a revoked value, so this advice may be the only warning.
     """
-    newest = binding.target.mirrors[0]
+    newest = binding.target.versions[0]
     if (
         newest.is_quarantined_for_all
         or not newest.is_rollout_complete
@@ -435,7 +437,7 @@ def _describe_failed_version(
     """Return a message with where a version failed, why, and which version the service has now."""
     service, current = rollout.service, binding.current
     # A mark for all services does not say which one failed.
-    on_service = service.id in failed.quarantines(*FAILURE_CAUSES)
+    on_service = service.id in failed.quarantine_messages(*FAILURE_CAUSES)
     failure = failure_of(failed, service.id if on_service else "", rollout.context.swarm)
     text = f"{failure.sentence()}."
     if current == failed:

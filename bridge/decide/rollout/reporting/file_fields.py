@@ -40,7 +40,7 @@ def pending_requests_to_apply_file_fields(
 
 
 def _why_file_field_request_is_refused(target: SecretTarget, swarm: SwarmView) -> str:
-    for version in target.mirrors:
+    for version in target.versions:
         for service in swarm.services_by_secret.get(version.id, ()):
             if was_file_field_update_reverted(version, service):
                 return f"the update of {service.name} was rolled back ({service.update_message})"

@@ -60,7 +60,7 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
 
 def report_failing_service_with_held_update(rollout: ServiceRollout) -> None:
     """Report both the failure and the hold if a service fails while its update is held."""
-    if rollout.service.torn or rollout.service.update_would_rerun:
+    if rollout.service.is_inconsistent or rollout.service.update_would_rerun:
         return  # nothing is known of the first, and a job has its own reports
     failure = _describe_how_service_fails(rollout)
     if failure is None:

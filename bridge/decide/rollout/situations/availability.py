@@ -43,7 +43,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     has a running task again, or had one until the update that is running.
     """
     stored = versions_with_label_about_service(rollout, NO_TASK)
-    if rollout.service.torn or not (stored or rollout.status.lacks_tasks):
+    if rollout.service.is_inconsistent or not (stored or rollout.status.lacks_tasks):
         return None, []
 
     gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
@@ -105,7 +105,9 @@ def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     # The clock stands while Swarm stops the old task or pulls an image, up to `rollout.timeout`.
     timeout = rollout.context.rollout.timeout
     coming = (task for task in rollout.observed.tasks if task.is_starting and not task.lost)
-    waits = (timeout if task.unstarted else task.seen - max(task.created, since) for task in coming)
+    waits = (
+        timeout if task.unstarted else task.state_at - max(task.created, since) for task in coming
+    )
     return since + allowed + max(0.0, min(waits, default=0.0))
 
 
@@ -169,12 +171,12 @@ def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:
         service.start_period + (service.unhealthy_after or RECENT_FAILURE_SECONDS) + RECOVERY_PERIOD
     )
     for task in rollout.history.tasks_with_outcome([TaskOutcome.REPLACED]):
-        if task.seen - max(task.created, since) > in_vain:
+        if task.state_at - max(task.created, since) > in_vain:
             return True
     stopping = (
         task for task in rollout.observed.tasks if task.state == "running" and task.should_stop
     )
-    return any(since < task.seen <= task.written - RECOVERY_PERIOD for task in stopping)
+    return any(since < task.state_at <= task.written - RECOVERY_PERIOD for task in stopping)
 
 
 def _label_writes_for_period_without_task(

@@ -80,8 +80,8 @@ def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:
     """
     updated_at = rollout.service.update_started or rollout.service.written
     for binding in rollout.bindings.values():
-        for version in binding.target.mirrors:
-            request = version.asked
+        for version in binding.target.versions:
+            request = version.operator_request
             if (
                 request
                 and request.do == RequestCommand.RETRY

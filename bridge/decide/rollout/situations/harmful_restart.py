@@ -55,7 +55,7 @@ def _unapproved_harms(rollout: ServiceRollout, binding: Binding) -> list[Harm]:
     # An approval covers one try, and that try's rollback.
     wanted = None if binding.is_rollback else binding.wanted
     failed_at = wanted.failed_or_blocked_at(service.id) if wanted else None
-    if is_restart_approved(binding.target.mirrors, context.swarm, after=failed_at):
+    if is_restart_approved(binding.target.versions, context.swarm, after=failed_at):
         return []
     return [harm for harm in harms if not _is_harmless_now(harm, rollout, binding)]
 

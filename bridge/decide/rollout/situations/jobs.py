@@ -244,7 +244,11 @@ def update_to_start_forced_job(rollout: ServiceRollout) -> RollService | None:
     Return None if somebody else has scaled the job to 0, and while a failed update backs off.
     """
     job = rollout.service
-    if job.torn or not (job.is_job and job.last_write_forced) or _has_max_concurrent_of_zero(job):
+    if (
+        job.is_inconsistent
+        or not (job.is_job and job.last_write_forced)
+        or _has_max_concurrent_of_zero(job)
+    ):
         return None
     count = replicas_before_scaling_to_zero(job, rollout.context.swarm)
     if not count:

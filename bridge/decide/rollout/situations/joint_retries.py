@@ -77,8 +77,8 @@ def steps_to_retry_secrets_together(rollout: ServiceRollout, name: str) -> Steps
 
 def _has_newest_version_failed(binding: Binding) -> bool:
     target = binding.target
-    if target.secret.leased or not target.mirrors:
+    if target.secret.leased or not target.versions:
         return False  # a failed generation is followed by a new one
-    newest = target.mirrors[0]
+    newest = target.versions[0]
     has_failed = newest.is_quarantined_for(binding.service.id, QuarantineCause.FAILURE)
     return has_failed and not target.why_withheld(newest)

@@ -66,7 +66,7 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
     again, drop the labels that say it was up before the update.
     """
     labels = versions_with_label_about_service(rollout, WAS_UP)
-    if not labels or rollout.service.torn:
+    if not labels or rollout.service.is_inconsistent:
         return
     labelled = [version for version, _ in labels]
     since = min(rollout.context.now, *(ServiceUpBeforeUpdate.read(text).at for _, text in labels))
@@ -147,7 +147,7 @@ def _are_tasks_missing_due_to_failure(
     # A task from before the update may be stopped or fail for a cause of its own.
     version_ids = {version.id for version in labelled}
     for task in rollout.health.failures:
-        if task.seen > since and (task.created >= since or task.secret_ids & version_ids):
+        if task.state_at > since and (task.created >= since or task.secret_ids & version_ids):
             return True
     if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True

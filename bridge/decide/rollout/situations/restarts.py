@@ -48,7 +48,7 @@ def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
     """Yield label writes that record task restarts which Swarm's task history is too short for."""
     for rollout in rollouts:
         service, version = rollout.service, _version_to_label(rollout)
-        if version is None or service.torn:
+        if version is None or service.is_inconsistent:
             continue
         stored = _stored_restarts(rollout, version)
         restarts = _with_new_restarts(stored, rollout)

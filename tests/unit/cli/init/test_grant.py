@@ -68,7 +68,7 @@ class _FailingFiles(FileCredentialStore):
 def _grant(admin: VaultAdminClient, store: CredentialStore) -> PendingVaultSetup:
     return PendingVaultSetup(
         admin=admin,
-        place=store,
+        store=store,
         new=(),
         other=(),
         same=(),

@@ -243,7 +243,9 @@ def test_operators_actions_are_no_stale_deploys():
     assert shop.cycle() == []
     shop.deploy()
     shop.swarm = {
-        "wishes": {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(NOW), to=1)}
+        "operator_requests": {
+            "db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(NOW), to=1)
+        }
     }
     assert shop.cycle() == []
 

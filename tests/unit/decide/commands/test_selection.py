@@ -16,7 +16,7 @@ from bridge.sources.kv.source import KvPrefix
 from tests.support.builders import NOW, desired_of, secret_of, wanted, world_of
 
 TREE = Tree(
-    place=KvPrefix("", "secret", "t/"), content=Content(format=Format.JSON), name="t_{path}"
+    folder=KvPrefix("", "secret", "t/"), content=Content(format=Format.JSON), name="t_{path}"
 )
 DESIRED = replace(desired_of(secrets=[wanted("db"), wanted("other")]), trees=(TREE,))
 
@@ -44,7 +44,12 @@ def hold(secret, reason=Reason.PATH_MISSING, **more):
 
 def retiring(next_at):
     lease = LeaseCondition(
-        version=1, lease_ends=None, custody_ends=None, hard_end=None, next="", next_at=next_at
+        version=1,
+        lease_expires_at=None,
+        custody_expires_at=None,
+        max_expiry=None,
+        next="",
+        next_at=next_at,
     )
     return plan(condition("db", leases=(lease,)), rolling=True)
 

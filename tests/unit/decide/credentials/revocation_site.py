@@ -87,7 +87,7 @@ class Site(Bench):
 
     def plan_without_vault(self):
         view, now = self.look(), self.clock()
-        vault = infer_vault_view(self.desired, view, now, self.plan.seen)
+        vault = infer_vault_view(self.desired, view, now, self.plan.vault_errors)
         return decide(self.desired, World(vault, view), Memory(), now)
 
     def assert_reported(self):

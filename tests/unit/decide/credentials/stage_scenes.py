@@ -69,7 +69,7 @@ def issued_by(plan: Plan) -> tuple[int, Reason] | None:
 def rotate(to: int = 1, **more: Any) -> dict[str, Any]:
     """Return an operator's request to replace a generation."""
     return {
-        "wishes": {
+        "operator_requests": {
             "db": OperatorRequest(
                 do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=to, **more
             )

@@ -140,7 +140,7 @@ def test_a_command_elsewhere_learns_the_time_left_from_the_leader():
     memory = next_memory(CONFIGURED, Memory(), in_use(), (), NOW)
     world = in_use(SEALED, Unreadable(*SEAL, everywhere=True))
     vault = infer_vault_view(
-        CONFIGURED, world.swarm, NOW, decide(CONFIGURED, world, memory, NOW).seen
+        CONFIGURED, world.swarm, NOW, decide(CONFIGURED, world, memory, NOW).vault_errors
     )
     (condition,) = decide(CONFIGURED, replace(world, vault=vault), Memory(), NOW).conditions
     assert timestamp(NOW + 500) in condition.message

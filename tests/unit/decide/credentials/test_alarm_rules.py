@@ -66,7 +66,7 @@ def of_first(world, desired=DYNAMIC, **decided):
     """Return the deadlines of db_v1, given the cycle's other decisions."""
     context = Context(desired, world, Memory(), NOW)
     deadlines = credential_deadlines(generations_by_name(context), Decision(**decided), context)
-    return [deadline for deadline in deadlines if deadline.generation.mirror.id == FIRST.id]
+    return [deadline for deadline in deadlines if deadline.generation.stored.id == FIRST.id]
 
 
 @pytest.mark.parametrize(
@@ -126,8 +126,8 @@ WAIT = {"holds": (hold(Reason.TRYING_AGAIN, waits=True),)}
         ({}, {"holds": (hold(Reason.PAUSED, cause=Reason.STATE_LOST),)}, Reason.STATE_LOST),
         ({"pauses": {"db": Pause(THEN)}}, {}, Reason.PAUSED),
         ({"has_state": False}, {}, Reason.STATE_LOST),
-        ({"audit": AuditHead(trouble="full")}, {}, "coming"),
-        ({"audit": AuditHead(trouble="full", holds=True)}, {}, Reason.AUDIT_UNWRITABLE),
+        ({"audit": AuditHead(error="full")}, {}, "coming"),
+        ({"audit": AuditHead(error="full", holds=True)}, {}, Reason.AUDIT_UNWRITABLE),
         (REFUSED, {}, "coming"),
         (REFUSED, ISSUE, Reason.VAULT_REFUSED),
         (REFUSED, WAIT, Reason.VAULT_REFUSED),
@@ -219,7 +219,7 @@ def test_only_a_certificate_that_no_successor_outlasts_blames_its_issuer(role, r
     world = leased_world([generation_secret(1, role=role)], [API])
     context = Context(desired_of(secrets=[leased("api", role=role)]), world, Memory(), NOW)
     final = Generation(
-        mirror=context.own_versions[0], stage=GenerationStage.ALIVE, final="none lasts longer"
+        stored=context.own_versions[0], stage=GenerationStage.ALIVE, final="none lasts longer"
     )
     (deadline,) = credential_deadlines({"db": [final]}, Decision(), context)
     assert deadline.obstacle.reason == reason

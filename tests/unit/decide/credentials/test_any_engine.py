@@ -54,7 +54,7 @@ def test_a_lease_without_a_known_limit_is_renewed() -> None:
 
 def test_a_renewal_that_gives_less_than_the_first_ttl_shows_the_limit() -> None:
     plan = _plan(_secret(1), first=life(9000, 400, granted=400.0, renewed=True))
-    assert plan.conditions[0].leases[0].hard_end == NOW + 400
+    assert plan.conditions[0].leases[0].max_expiry == NOW + 400
     assert actions_of(plan, MintGeneration)
 
 

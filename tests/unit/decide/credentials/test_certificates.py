@@ -98,7 +98,11 @@ def test_certificate_is_renewed_at_rotate_before_of_its_life() -> None:
     young = _plan(_world(certificate(1, 19)))
     assert not young.chains
     (shown,) = young.conditions[0].leases
-    assert (shown.serial, shown.lease_ends, shown.next_at) == ("01", NOW + 11 * HOUR, NOW + HOUR)
+    assert (shown.serial, shown.lease_expires_at, shown.next_at) == (
+        "01",
+        NOW + 11 * HOUR,
+        NOW + HOUR,
+    )
     assert _issue_reasons(_plan(_world(certificate(1, 21)))) == [Reason.ROTATION_DUE]
     assert _issue_reasons(_plan(_world(certificate(1, 19)), rotate_before=0.5)) == [
         Reason.ROTATION_DUE
@@ -108,7 +112,7 @@ def test_certificate_is_renewed_at_rotate_before_of_its_life() -> None:
 def test_another_issuer_counts_only_if_it_was_read_after_the_certificate_was_made() -> None:
     world = _world(certificate(1, 1), issuer=replace(ISSUER, issuer="second"))
     assert _issue_reasons(_plan(world)) == [Reason.ROTATION_DUE]
-    stale = replace(world.vault, asked={REVOKES: NOW - 2 * HOUR})
+    stale = replace(world.vault, query_times={REVOKES: NOW - 2 * HOUR})
     assert not _issue_reasons(_plan(replace(world, vault=stale)))
 
 
@@ -128,7 +132,7 @@ def test_a_changed_chain_counts_if_it_was_read_after_the_certificate_was_made(
     issuer = replace(ISSUER, chain=chain, chain_signed=NOW - signed_hours_ago * HOUR)
     world = _world(certificate(1, 1, **labels), issuer=issuer)
     assert _issue_reasons(_plan(world)) == [Reason.ROTATION_DUE] * is_due
-    stale = replace(world.vault, asked={REVOKES: NOW - 2 * HOUR})
+    stale = replace(world.vault, query_times={REVOKES: NOW - 2 * HOUR})
     assert not _issue_reasons(_plan(replace(world, vault=stale)))
 
 
@@ -196,7 +200,7 @@ def test_unrevoked_certificate_is_tracked_until_it_expires(
 
 def test_a_request_to_revoke_is_refused_without_revoke() -> None:
     request = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, at_once=True, first=True)
-    plan = _plan(_world(certificate(1, 1, KEEPS), wishes={"db": request}), KEEPS)
+    plan = _plan(_world(certificate(1, 1, KEEPS), operator_requests={"db": request}), KEEPS)
     reasons = {action.reason for chain in plan.chains for action in chain}
     assert Reason.WISH_REFUSED in reasons
     assert Reason.RETIRING not in reasons
@@ -220,7 +224,7 @@ def test_commands_know_the_expiry_without_vault() -> None:
     inferred = infer_vault_view(desired_of(secrets=[leased("api", role=REVOKES)]), world.swarm, NOW)
     plan = _plan(replace(world, vault=inferred))
     assert not actions_of(plan, RollService)
-    assert plan.conditions[0].leases[0].hard_end == NOW + 29 * HOUR
+    assert plan.conditions[0].leases[0].max_expiry == NOW + 29 * HOUR
 
 
 def test_older_bridges_cannot_misread_its_labels() -> None:
@@ -243,10 +247,10 @@ def test_useless_issuer_is_reported_and_nothing_is_issued(
     issuer: IssuerDocument, hours: float
 ) -> None:
     request = OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1)
-    plan = _plan(_world(certificate(1, hours), issuer=issuer, wishes={"db": request}))
+    plan = _plan(_world(certificate(1, hours), issuer=issuer, operator_requests={"db": request}))
     assert not _issue_reasons(plan)
     assert plan.conditions[0].state == State.HELD
-    assert "CN=old" in plan.seen["db"].message
+    assert "CN=old" in plan.vault_errors["db"].message
 
 
 @pytest.mark.parametrize(
@@ -261,7 +265,7 @@ def test_no_further_service_gets_a_certificate_that_clients_refuse(issuer: Issue
 def test_the_chain_that_services_have_counts_after_vaults_was_extended(issuer: Any) -> None:
     plan = _plan(_world(certificate(1, 5, **{CHAIN_EXPIRES: timestamp(NOW + HOUR)}), issuer=issuer))
     assert _issue_reasons(plan) == [Reason.ROTATION_DUE]
-    assert plan.conditions[0].leases[0].hard_end == NOW + HOUR
+    assert plan.conditions[0].leases[0].max_expiry == NOW + HOUR
 
 
 def test_expired_certificates_do_not_count_as_revoked_by_somebody() -> None:

@@ -33,7 +33,7 @@ def _plan_with_former_in_use(*, lost: bool, asked: bool = True) -> Plan:
     requests = (
         {"db": OperatorRequest(do=RequestCommand.ROTATE, at=PATH_CREATED, to=2)} if asked else {}
     )
-    world = replace(world, swarm=replace(world.swarm, wishes=requests))
+    world = replace(world, swarm=replace(world.swarm, operator_requests=requests))
     return plan_of(desired_of(secrets=[leased("api")]), world)
 
 

@@ -354,7 +354,7 @@ def test_labels_are_read_as_far_as_they_make_sense() -> None:
         lease="l",
         accessor="a",
         retiring="t",
-        ended="",
+        gone_at="",
         at_once="now",
         tries=2,
         vanished=("t1", "t2"),
@@ -428,7 +428,7 @@ def test_only_revoke_first_skips_waiting_for_the_precheck(first: bool, untried: 
         do=RequestCommand.ROTATE, at=timestamp(NOW), to=1, at_once=True, first=first
     )
     secrets, services = [generation_secret(1, labels=labels)], [service_of("api", "db_v1")]
-    plan = plan_of(desired, leased_world(secrets, services, wishes={"db": request}))
+    plan = plan_of(desired, leased_world(secrets, services, operator_requests={"db": request}))
     (issue,) = actions_of(plan, MintGeneration)
     assert issue.untried == untried
 

@@ -107,7 +107,7 @@ def crashing(secrets, *, ran=5.0, failures=2, **changes):
     tasks = [task_of(service, "db_v1", number=9, slot=1)]
     for number in range(failures):
         ended = NOW - 20 + 10 * number
-        failure = {"state": "failed", "desired_state": "shutdown", "seen": ended}
+        failure = {"state": "failed", "desired_state": "shutdown", "state_at": ended}
         created = ended - (5.0 if number else ran)
         tasks.append(task_of(service, "db_v1", number=number, slot=1, created=created, **failure))
     return plan_of(DESIRED, leased_world(secrets, [service], tasks=tasks))
@@ -133,7 +133,13 @@ def test_a_single_crash_or_a_failing_deploy_gets_no_generation() -> None:
     ("good", "frame", "issued"), [(True, "", True), (False, "", False), (True, "former", False)]
 )
 def test_a_paused_update_to_a_proven_version_does_not_explain_crashes(good, frame, issued) -> None:
-    record = RollRecord(before=(), index=10, at="t", back=True, frame=frame or ON_ONE[0].frame)
+    record = RollRecord(
+        before=(),
+        index=10,
+        at="t",
+        is_rollback=True,
+        template_hash=frame or ON_ONE[0].template_hash,
+    )
     other = generation_secret(1, name="other", good=good, labels={ROLL + "id-api": record.write()})
     plan = crashing([generation_secret(1), other], update=UpdateState.PAUSED)
     assert bool(issued_by(plan)) == issued

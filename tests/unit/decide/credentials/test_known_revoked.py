@@ -125,7 +125,7 @@ def test_every_output_follows_a_failing_revocation(ending, paused):
     site.settle()
 
     for plan in (site.plan, site.plan_without_vault()):
-        shown = plan_as_shown_by_status(plan, site.look().wishes, "manager")
+        shown = plan_as_shown_by_status(plan, site.look().operator_requests, "manager")
         status = "\n".join(detail_lines(shown.conditions[0], shown.holds))
         assert f"To do: lock the user {user}" in status
         assert lease in status

@@ -78,10 +78,10 @@ def generation(
 
 def alive(*, age: float = 2 * DAY, left: float = HOUR, granted: float = HOUR) -> Life:
     """Return the life of a lease that was renewed."""
-    return Life(started=NOW - age, ends=NOW + left, granted=granted, renewed=True)
+    return Life(started=NOW - age, expires_at=NOW + left, granted=granted, renewed=True)
 
 
-CUSTODY = Life(started=NOW - 2 * DAY, ends=NOW + 29 * DAY, granted=32 * DAY, renewed=True)
+CUSTODY = Life(started=NOW - 2 * DAY, expires_at=NOW + 29 * DAY, granted=32 * DAY, renewed=True)
 
 
 def world(
@@ -164,7 +164,7 @@ def test_revoke_first_issues_at_once_although_an_older_generation_is_valid() -> 
     requests = {
         "db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2, at_once=True, first=True)
     }
-    observed = world(secrets, [api, late], {"db_v2": Gone()}, wishes=requests)
+    observed = world(secrets, [api, late], {"db_v2": Gone()}, operator_requests=requests)
     planned = decide(configured(leased("api", "late"), rollout=CLOSED), observed, Memory(), NOW)
     assert issued(planned) == ["db_v3"]
 
@@ -202,7 +202,7 @@ def test_after_a_rollback_an_operator_may_ask_for_a_new_generation() -> None:
     """The rolled-back generation stays valid, but does not keep the rotation open."""
     secrets = [generation(1, GOOD), generation(2, GOOD, ROLLED_BACK)]
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
-    observed = world(secrets, [service_of("api", "db_v1")], wishes=requests)
+    observed = world(secrets, [service_of("api", "db_v1")], operator_requests=requests)
     assert issued(decide(configured(leased("api")), observed, Memory(), NOW)) == ["db_v3"]
 
 
@@ -218,7 +218,7 @@ def test_rollback_target_is_not_retired_before_services_reach_it() -> None:
     """I4: the request, or the mark that it leaves, comes while nothing uses the target."""
     api = service_of("api", "db_v2")
     requests = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
-    requested = world([generation(1, GOOD), generation(2, GOOD)], [api], wishes=requests)
+    requested = world([generation(1, GOOD), generation(2, GOOD)], [api], operator_requests=requests)
     assert retired(decide(configured(leased("api")), requested, Memory(), NOW)) == []
     marked = world([generation(1, GOOD), generation(2, GOOD, ROLLED_BACK)], [api])
     assert retired(decide(configured(leased("api")), marked, Memory(), NOW)) == []
@@ -287,7 +287,9 @@ def test_pending_request_does_not_rewrite_its_marks() -> None:
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, at_once=True)}
     for how in ("now", "first"):
         secret = generation(1, GOOD, {"retiring": "t", "at_once": how})
-        observed = world([secret], [service_of("api", "db_v1")], wishes=requests, pauses=pauses)
+        observed = world(
+            [secret], [service_of("api", "db_v1")], operator_requests=requests, pauses=pauses
+        )
         planned = decide(configured(leased("api")), observed, Memory(), NOW)
         assert [a for a in actions(planned) if isinstance(a, Annotate)] == []
 
@@ -302,7 +304,7 @@ def test_a_lease_is_kept_whose_custody_is_of_a_former_configuration() -> None:
     planned = decide(configured(leased("api")), kept, Memory(), NOW)
     assert renewed(planned) == ["db_v1"]
     assert issued(planned) == []
-    fates = {"id-db_v1": GenerationView(NOW, alive(), replace(former, ends=NOW + 600))}
+    fates = {"id-db_v1": GenerationView(NOW, alive(), replace(former, expires_at=NOW + 600))}
     ending = replace(observed, vault=replace(observed.vault, generations=fates))
     assert issued(decide(configured(leased("api")), ending, Memory(), NOW)) == ["db_v2"]
 

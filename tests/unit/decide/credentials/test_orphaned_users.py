@@ -24,7 +24,7 @@ def _set_place(site, place):
 
 def _unended(site):
     versions = site.look().versions_of("default", "db")
-    return {v.identity.version: v for v in versions if not v.leased.ended}
+    return {v.identity.version: v for v in versions if not v.leased.gone_at}
 
 
 def _published(site):
@@ -115,10 +115,10 @@ def test_after_a_failed_issue_only_a_renewal_moves_the_deadline(reason, renews):
     site.seconds_pass(1)  # the first try fails
     for _ in range(20):
         is_renewed = renews and "renew lease" in leases.count
-        expected = pytest.approx(lease.hard_end if is_renewed else lease.lease_ends, abs=60)
+        expected = pytest.approx(lease.max_expiry if is_renewed else lease.lease_expires_at, abs=60)
         site.seconds_pass(1)
         (condition,) = site.plan.conditions
-        assert condition.leases[0].hard_end == expected
+        assert condition.leases[0].max_expiry == expected
         assert condition.deadline in (None, expected)
         assert Reason.LEASE_ENDING not in {hold.reason for hold in site.plan.holds}
     if reason == Reason.VAULT_REFUSED:

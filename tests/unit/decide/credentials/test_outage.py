@@ -41,7 +41,7 @@ from tests.support.builders import (
 DESIRED = desired_of(secrets=[leased("api", grace=30.0)])
 AWAY = Unknown(Reason.VAULT_UNREACHABLE, "no answer")
 DUE = life(250, 350)
-TOKEN_DUE = custody(ends=NOW + 10, granted=60.0, period=60.0)
+TOKEN_DUE = custody(expires_at=NOW + 10, granted=60.0, period=60.0)
 
 
 def situation(view, *, used=True, memory=Memory()):

@@ -153,7 +153,7 @@ def test_both_leases_are_kept_while_services_are_between_them() -> None:
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     plan = plan_for(secrets, [service_of("api", "db_v1")], views)
     assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"], "db_v2": ["RENEW_LEASE"]}
-    retry_pauses = [action.patience for action in actions_of(plan, TendGeneration)]
+    retry_pauses = [action.max_retry_delay for action in actions_of(plan, TendGeneration)]
     assert retry_pauses == [100.0 / 8] * 2
 
 
@@ -164,12 +164,12 @@ def test_requested_generation_is_not_reported_as_scheduled_for_later() -> None:
     (later,) = plan_for(secrets, services).conditions[0].leases
     assert later.next_at is not None
     request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW), to=1)
-    (now,) = plan_for(secrets, services, wishes={"db": request}).conditions[0].leases
+    (now,) = plan_for(secrets, services, operator_requests={"db": request}).conditions[0].leases
     assert (now.next, now.next_at) == (later.next, None)
 
 
 def test_a_periodic_custody_is_renewed_too() -> None:
-    token = custody(500.0, period=600.0, ends=NOW + 100, granted=600.0)
+    token = custody(500.0, period=600.0, expires_at=NOW + 100, granted=600.0)
     plan = plan_for(
         [generation_secret(1)], [service_of("api", "db_v1")], {"db_v1": seen(life(), token)}
     )
@@ -240,7 +240,7 @@ _RECORD = RollRecord(
         ([ON_TWO], [task_of(_OLD, "db_v1", state="failed")], {}),
         ([ON_TWO], [task_of(_OLD, "db_v1", lost=True, desired_state="shutdown")], {}),
         ([ON_TWO, service_of("other")], None, {f"{ROLL}id-other": _RECORD}),
-        ([replace(ON_TWO, torn=True)], None, {}),
+        ([replace(ON_TWO, is_inconsistent=True)], None, {}),
     ],
     ids=["spec", "shutting-down", "pending", "to-be-restarted", "ghost", "record", "torn"],
 )
@@ -312,7 +312,7 @@ def test_revoke_first_revokes_a_credential_in_use() -> None:
         do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True, first=True
     )
     services = [service_of("api", "db_v1")]
-    first = plan_for([generation_secret(1)], services, wishes={"db": request})
+    first = plan_for([generation_secret(1)], services, operator_requests={"db": request})
     assert marked(first) == {"db_v1"}
     assert marked(first, REVOKE_AT_ONCE) == {"db_v1"}
     labels = {REVOKE_AT_ONCE: "first", RETIRING: request.at}
@@ -348,7 +348,7 @@ def test_revoke_first_retires_every_generation_up_to_the_request(
     request = OperatorRequest(
         do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=2, at_once=True, first=True
     )
-    plan = plan_for(secrets, services, wishes={"db": request})
+    plan = plan_for(secrets, services, operator_requests={"db": request})
     assert marked(plan) == {"db_v1", "db_v2"}
     assert marked(plan, REVOKE_AT_ONCE) == {"db_v1", "db_v2"}
 
@@ -360,7 +360,9 @@ def test_later_request_does_not_weaken_revoke_first() -> None:
         do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True
     )
     services = [service_of("api", "db_v1")]
-    plan = plan_for([generation_secret(1, labels=labels)], services, wishes={"db": request})
+    plan = plan_for(
+        [generation_secret(1, labels=labels)], services, operator_requests={"db": request}
+    )
     assert not marked(plan, REVOKE_AT_ONCE)
     assert [step.even_used for step in steps(plan)] == [True]
 
@@ -370,11 +372,11 @@ def test_rotate_now_does_not_revoke_a_credential_in_use() -> None:
         do=RequestCommand.ROTATE, at=timestamp(NOW), why="", to=1, at_once=True
     )
     services = [service_of("api", "db_v1")]
-    plan = plan_for([generation_secret(1)], services, wishes={"db": request})
+    plan = plan_for([generation_secret(1)], services, operator_requests={"db": request})
     assert marked(plan, REVOKE_AT_ONCE) == {"db_v1"}
     assert not marked(plan)
     labelled = generation_secret(1, labels={REVOKE_AT_ONCE: "now"})
-    assert not steps(plan_for([labelled], services, wishes={"db": request}))
+    assert not steps(plan_for([labelled], services, operator_requests={"db": request}))
 
 
 @pytest.mark.parametrize("pending", [True, False])
@@ -387,7 +389,7 @@ def test_operators_rollback_target_is_not_retired(pending: bool) -> None:
         if pending
         else {}
     )
-    plan = plan_for(secrets, [ON_TWO], wishes=requests)
+    plan = plan_for(secrets, [ON_TWO], operator_requests=requests)
     assert not marked(plan)
     assert not steps(plan)
 
@@ -482,7 +484,12 @@ def test_unconfigured_secret_keeps_its_lease_until_forget() -> None:
     assert lease_steps(plan) == {"db_v1": ["RENEW_LEASE"]}
     forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW))}
     plan = plan_for(
-        [generation_secret(1)], [], views, secret=other, lives={other.source: _NONE}, wishes=forget
+        [generation_secret(1)],
+        [],
+        views,
+        secret=other,
+        lives={other.source: _NONE},
+        operator_requests=forget,
     )
     assert marked(plan) == {"db_v1"}
     assert not actions_of(plan, RemoveSecret)
@@ -490,7 +497,7 @@ def test_unconfigured_secret_keeps_its_lease_until_forget() -> None:
         *([generation_secret(1)], [service_of("api", "db_v1")], views),
         secret=other,
         lives={other.source: _NONE},
-        wishes=forget,
+        operator_requests=forget,
     )
     assert not marked(used)
     ended = plan_for(
@@ -498,7 +505,7 @@ def test_unconfigured_secret_keeps_its_lease_until_forget() -> None:
         [],
         secret=other,
         lives={other.source: _NONE},
-        wishes=forget,
+        operator_requests=forget,
     )
     assert [removal.docker_name for removal in actions_of(ended, RemoveSecret)] == ["db_v1"]
 

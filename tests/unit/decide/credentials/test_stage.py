@@ -514,17 +514,17 @@ def test_rollback_to_an_ended_credential_is_refused() -> None:
         1, labels={RETIRING: timestamp(NOW - 60), EXPIRED_OR_REVOKED: timestamp(NOW - 1)}
     )
     requests = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
-    plan = plan_for([over, generation_secret(2)], "db_v2", wishes=requests)
+    plan = plan_for([over, generation_secret(2)], "db_v2", operator_requests=requests)
     assert "CredentialEnded" in refused(plan)
     assert actions_of(plan, RollService) == []
     requests = {"db": replace(requests["db"], refused=refused(plan))}
-    advice = shown(plan_for([over, generation_secret(2)], "db_v2", wishes=requests))
+    advice = shown(plan_for([over, generation_secret(2)], "db_v2", operator_requests=requests))
     assert "`vault-bridge rotate db`" in advice
     assert "rollback db --to" not in advice
 
 
 def test_first_generation_is_issued_despite_a_rotate_request() -> None:
-    plan = plan_for([], wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t")})
+    plan = plan_for([], operator_requests={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t")})
     assert issued_by(plan) == (1, Reason.NEW_GENERATION)
     assert actions_of(plan, NoteState) == []
 
@@ -562,7 +562,7 @@ def test_rotate_request_during_a_pause_is_reported_as_held() -> None:
     (lease,) = quiet.conditions[0].leases
     assert (lease.next, lease.next_at) != ("a new credential is issued after the pause", None)
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=1, why="it leaked")}
-    plan = plan_for([generation_secret(1)], "db_v1", pauses=paused, wishes=requests)
+    plan = plan_for([generation_secret(1)], "db_v1", pauses=paused, operator_requests=requests)
     (hold,) = plan.holds
     assert hold.reason == Reason.PAUSED
     assert "is to be replaced (an operator asked for it: it leaked)" in hold.message

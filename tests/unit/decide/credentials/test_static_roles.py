@@ -72,7 +72,9 @@ def test_the_idle_role_is_next_and_rotated_first() -> None:
         observed,
         swarm=replace(
             observed.swarm,
-            wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="it leaked", to=1)},
+            operator_requests={
+                "db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="it leaked", to=1)
+            },
         ),
     )
     (action,) = actions_of(planned(requested), MintGeneration)
@@ -89,7 +91,7 @@ def test_the_idle_role_is_next_where_the_newest_is_set_aside(
     mark = {quarantine_label_name(): Quarantine(by, timestamp(NOW - 50), "").write()}
     secrets = password(1, "a", DAY), replace(newest, labels={**newest.labels, **mark})
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
-    observed = world({"a": DAY, "b": 100.0}, *secrets, on=on, wishes=requests)
+    observed = world({"a": DAY, "b": 100.0}, *secrets, on=on, operator_requests=requests)
     assert issues(planned(observed)) == [(role, True, Reason.ROTATION_ASKED)]
 
 
@@ -109,7 +111,7 @@ def test_the_role_of_a_former_source_has_no_turn():
     }
     services = [service_of("api", "db_v2"), service_of("web", "db_v1")]
     requests = {"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", to=2)}
-    observed = world_of(documents, secrets, services, wishes=requests)
+    observed = world_of(documents, secrets, services, operator_requests=requests)
     assert issues(planned(observed)) == [("b", True, Reason.ROTATION_ASKED)]
 
 
@@ -213,7 +215,7 @@ def test_single_role_is_rotated_while_in_use() -> None:
         {"a": DAY},
         old,
         on="db_v1",
-        wishes={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="", to=1)},
+        operator_requests={"db": OperatorRequest(do=RequestCommand.ROTATE, at="t", why="", to=1)},
     )
     assert issues(planned(observed, alone)) == [("a", True, Reason.ROTATION_ASKED)]
 
@@ -307,7 +309,7 @@ def test_resync_of_a_static_password_is_refused() -> None:
         do=RequestCommand.RESYNC, at="t", shape=Content(format=Format.JSON).shape
     )
     observed = world(
-        {"a": DAY, "b": DAY}, password(1, "a", DAY), on="db_v1", wishes={"db": request}
+        {"a": DAY, "b": DAY}, password(1, "a", DAY), on="db_v1", operator_requests={"db": request}
     )
     (note,) = actions_of(planned(observed), NoteState)
     refused = OperatorRequest.read(note.put["vault-bridge.wish.db"])
@@ -323,7 +325,7 @@ def test_a_password_that_a_renamed_secret_took_over_is_not_rotated_away(retiring
     desired = configured()
     desired = replace(desired, secrets=(replace(desired.secrets[0], name="ledger"),))
     forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW))}
-    observed = world({"a": DAY, "b": DAY}, former, taken, on="ledger_v1", wishes=forget)
+    observed = world({"a": DAY, "b": DAY}, former, taken, on="ledger_v1", operator_requests=forget)
     plan = planned(observed, desired)
     assert steps(plan) == []
     notes = [
@@ -363,12 +365,14 @@ def test_a_password_that_vault_had_set_before_answers_no_rotate():
     request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 2), to=1, at_once=True)
     ages, wishes = {"a": 50.0, "b": DAY}, {"db": request}
     first = password(1, "a", DAY, **{REVOKE_AT_ONCE.removeprefix(PREFIX): REVOKE_WITHOUT_GRACE})
-    (mirrored,) = actions_of(planned(world(ages, first, on="db_v1", wishes=wishes)), MintGeneration)
+    (mirrored,) = actions_of(
+        planned(world(ages, first, on="db_v1", operator_requests=wishes)), MintGeneration
+    )
     assert not mirrored.rotate  # services are locked out, so they get Vault's password first
 
     second = password(2, "a", 50.0)
     second = replace(second, labels={**second.labels, **mirrored.labels})
-    plan = planned(world(ages, second, on="db_v2", wishes=wishes))
+    plan = planned(world(ages, second, on="db_v2", operator_requests=wishes))
     assert not actions_of(plan, NoteState)  # the request stays
     assert [
         note.docker_name for note in actions_of(plan, Annotate) if REVOKE_AT_ONCE in note.put
@@ -379,6 +383,8 @@ def test_a_password_that_vault_had_set_before_answers_no_rotate():
     third = password(3, "b", 1.0, good=False)
     third = replace(third, labels={**third.labels, **rotated.labels})
     second = replace(second, labels={**second.labels, REVOKE_AT_ONCE: REVOKE_WITHOUT_GRACE})
-    plan = planned(world({"a": 50.0, "b": 1.0}, second, third, on="db_v2", wishes=wishes))
+    plan = planned(
+        world({"a": 50.0, "b": 1.0}, second, third, on="db_v2", operator_requests=wishes)
+    )
     assert [note.reason for note in actions_of(plan, NoteState)] == [Reason.WISHED]
     assert not issues(plan)

@@ -32,7 +32,7 @@ from tests.support.fakes.store import secrets_of
 
 ALL = Content(format=Format.FILES, every_field=True)
 TREE = Tree(
-    place=KvPrefix("", "kv", "swarm"), name="shop_{path}", content=ALL, mirror_all=True, alias=True
+    folder=KvPrefix("", "kv", "swarm"), name="shop_{path}", content=ALL, mirror_all=True, alias=True
 )
 ENTRY = TREE.secret("shop_api", KvPath("", "kv", "swarm/api"))
 

@@ -80,7 +80,7 @@ def test_lease_counts_as_valid_and_no_other_is_issued() -> None:
     assert role.reason == Reason.VAULT_UNREACHABLE
     view = vault.generations["id-db_v1"]
     assert isinstance(view.lease, Life)
-    assert view.lease.ends > NOW
+    assert view.lease.expires_at > NOW
     plan = decide(desired, World(vault, swarm), Memory(), NOW)
     assert actions_of(plan, MintGeneration) == []
     text = "\n".join(message_and_step_lines(*plan.conditions))

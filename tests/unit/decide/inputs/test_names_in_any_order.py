@@ -32,7 +32,7 @@ from tests.model.harness.bench import Bench
 from tests.model.harness.status import Status
 
 TREE = Tree(
-    place=KvPrefix("", "kv", "swarm"),
+    folder=KvPrefix("", "kv", "swarm"),
     name="shop_{path}",
     content=Content(format=Format.RAW, field="value"),
     mirror_all=True,

@@ -33,7 +33,7 @@ SHOP = (Grant("shop_*"),)
 
 
 def asking(name: str, *docker_names: str, **asks: str) -> Service:
-    return service_of(name, *docker_names, asks=asks)
+    return service_of(name, *docker_names, secret_requests=asks)
 
 
 def _world(*services: Service, current: int = 1) -> World:
@@ -121,12 +121,14 @@ def test_label_for_an_unconfigured_secret_leaves_it_unmapped() -> None:
 def test_a_label_without_a_name_is_not_about_all_secrets() -> None:
     """As from `vault-bridge.${NAME}` in a stack file, where nothing has set NAME."""
     labels = secret_request_labels({"vault-bridge.": "", "vault-bridge.db": "", "else": ""})
-    world = _world(service_of("shop_api", "db_v1", asks=labels))
+    world = _world(service_of("shop_api", "db_v1", secret_requests=labels))
     plan = plan_of(_desired(), world)
     (hold,) = plan.holds
     assert (hold.reason, hold.service) == (Reason.LABEL_MISTAKEN, "shop_api")
     assert "the label vault-bridge. of shop_api" in hold.message
-    inferred = replace(world, vault=infer_vault_view(_desired(), world.swarm, NOW, plan.seen))
+    inferred = replace(
+        world, vault=infer_vault_view(_desired(), world.swarm, NOW, plan.vault_errors)
+    )
     assert _conditions(_desired(), inferred)["db"].state == State.SYNCED
 
 

@@ -76,7 +76,7 @@ def _world(
 
 
 def _api(*asks: str, has: tuple[str, ...] = ()) -> Service:
-    return service_of("api", *has, asks=dict.fromkeys(asks, ""))
+    return service_of("api", *has, secret_requests=dict.fromkeys(asks, ""))
 
 
 def _version(path: str, version: int = 1) -> DockerSecret:
@@ -195,8 +195,8 @@ def test_long_paths_do_not_swell_the_heartbeat_of_the_leader() -> None:
     """One that the engine refuses would cost the bridge its lead."""
     plan = plan_of(_desired(), _world([f"a {'x' * 300}", f"b {'x' * 9999}", "é"]))
     assert [hold.reason for hold in plan.holds] == [Reason.NAME_CLASH] * 3
-    assert len(plan.seen) == 2
-    assert len(write_vault_errors(plan.seen)) < 2000
+    assert len(plan.vault_errors) == 2
+    assert len(write_vault_errors(plan.vault_errors)) < 2000
 
 
 def test_a_path_keeps_the_name_that_it_is_mirrored_under() -> None:
@@ -283,10 +283,10 @@ def test_name_that_awaits_adoption_is_needed() -> None:
     """No service asks for it by label, or refers to a version of ours: it was made by hand."""
     world = _world(["a", "b"])
     request = OperatorRequest(do=RequestCommand.ADOPT, at=PATH_CREATED, why="")
-    swarm = replace(world.swarm, wishes={"shop_b": request})
+    swarm = replace(world.swarm, operator_requests={"shop_b": request})
     secrets = resolve_trees_and_labels(_desired(), replace(world, swarm=swarm)).desired.secrets
     assert [secret.name for secret in secrets] == ["shop_b"]
-    swarm = replace(swarm, wishes={"shop_b": replace(request, refused="no")})
+    swarm = replace(swarm, operator_requests={"shop_b": replace(request, refused="no")})
     plan = plan_of(_desired(), replace(world, swarm=swarm))
     assert not plan.chains  # else its value would be in the swarm, and nobody needs it there
     assert _condition(plan, "shop_b").reason == Reason.WISH_REFUSED
@@ -311,7 +311,9 @@ def _previews(listed: Iterable[str] | Unreadable) -> World:
 def test_an_alias_alone_keeps_no_deleted_path_a_secret(mirror_all: bool) -> None:
     desired, world = _desired(replace(TREE, mirror_all=mirror_all)), _previews([])
     leaders = plan_of(desired, world)
-    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
+    inferred = replace(
+        world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.vault_errors)
+    )
     for plan in (leaders, plan_of(desired, inferred)):
         assert [condition.reason for condition in plan.conditions] == [Reason.UNMAPPED] * 3
         assert not plan.holds
@@ -328,7 +330,9 @@ def test_a_missing_folder_has_no_paths(mirror_all: bool) -> None:
 def test_an_empty_folder_is_a_warning() -> None:
     desired, world = _desired(), _world(EMPTY)
     leaders = plan_of(desired, world)
-    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
+    inferred = replace(
+        world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.vault_errors)
+    )
     for plan in (leaders, plan_of(desired, inferred)):
         assert exit_code(plan) == Exit.DONE
         assert [(c.state, c.reason) for c in plan.conditions] == [
@@ -347,7 +351,7 @@ def test_sync_knows_no_secret_of_an_empty_folder() -> None:
 
 @pytest.mark.parametrize("service", [_api("shop_a"), _api(has=("shop_a_v1",))])
 def test_a_secret_that_an_empty_folder_lacks_is_held(service: Service) -> None:
-    secrets = [] if service.asks else [_version("a")]
+    secrets = [] if service.secret_requests else [_version("a")]
     plan = plan_of(_desired(), _world(EMPTY, [service], secrets, gone=["a"]))
     assert _condition(plan, "shop_a").state != State.SYNCED
     assert "shop_a" in _holds(plan)
@@ -355,8 +359,8 @@ def test_a_secret_that_an_empty_folder_lacks_is_held(service: Service) -> None:
 
 @pytest.mark.parametrize("order", [list, reversed])
 def test_an_empty_folder_hides_no_hold_of_a_tree_with_the_same_pattern(order) -> None:
-    other = replace(TREE, place=replace(APPS, prefix="other/"))
-    world = world_of({APPS: EMPTY, other.place: DENIED}, (), ())
+    other = replace(TREE, folder=replace(APPS, prefix="other/"))
+    world = world_of({APPS: EMPTY, other.folder: DENIED}, (), ())
     plan = plan_of(_desired(*order([TREE, other])), world)
     assert _holds(plan)[TREE.name].reason == Reason.PERMISSION_DENIED
 
@@ -372,7 +376,7 @@ def test_forget_lapses_if_a_later_listing_has_the_path(age: int, lapses: bool) -
         _previews("abc"),
         OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW - age)),
     )
-    world = replace(world, swarm=replace(world.swarm, wishes={"shop_a": request}))
+    world = replace(world, swarm=replace(world.swarm, operator_requests={"shop_a": request}))
     notes = actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)
     assert [note.reason for note in notes] == [Reason.SUPERSEDED] * lapses
     assert _condition(plan_of(_desired(), world), "shop_a").reason == Reason.FORGOTTEN
@@ -391,7 +395,9 @@ def test_a_deleted_path_that_nothing_needs_is_absent_and_watched(mirror_all: boo
     desired = _desired(replace(TREE, mirror_all=mirror_all))
     world = _with_deleted(_previews("abc"), "a")
     leaders = plan_of(desired, world)
-    inferred = replace(world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.seen))
+    inferred = replace(
+        world, vault=infer_vault_view(desired, world.swarm, NOW, leaders.vault_errors)
+    )
     for plan in (leaders, plan_of(desired, inferred)):
         assert (_condition(plan, "shop_a").reason, exit_code(plan)) == (Reason.UNMAPPED, Exit.DONE)
     assert APPS.below("a") in resolve_trees_and_labels(desired, world).sources
@@ -399,7 +405,9 @@ def test_a_deleted_path_that_nothing_needs_is_absent_and_watched(mirror_all: boo
 
 @pytest.mark.parametrize("service", [_api("shop_a"), _api(has=("shop_a_v1",))])
 def test_a_deleted_path_that_a_service_needs_is_held(service: Service) -> None:
-    world = _with_deleted(_world(["a"], [service], [] if service.asks else [_version("a")]), "a")
+    world = _with_deleted(
+        _world(["a"], [service], [] if service.secret_requests else [_version("a")]), "a"
+    )
     assert exit_code(plan_of(_desired(), world)) == Exit.HELD
 
 
@@ -450,5 +458,5 @@ def test_forget_does_not_lapse_before_the_path_is_read() -> None:
     world = _previews("abc")
     request = OperatorRequest(do=RequestCommand.FORGET, at=timestamp(NOW - 60))
     vault = replace(world.vault, paths={**world.vault.paths, APPS.below("a"): NOT_READ_YET})
-    world = World(vault, replace(world.swarm, wishes={"shop_a": request}))
+    world = World(vault, replace(world.swarm, operator_requests={"shop_a": request}))
     assert not actions_of(plan_of(_desired(replace(TREE, mirror_all=True)), world), NoteState)

@@ -28,7 +28,11 @@ def test_the_pause_is_as_long_as_the_rate_limit_needs() -> None:
 
 @pytest.mark.parametrize(
     "work",
-    [{"wishes": {"db": sentinel.request}}, {"reads": {"id": sentinel.read}}, {"secrets": ()}],
+    [
+        {"operator_requests": {"db": sentinel.request}},
+        {"reads": {"id": sentinel.read}},
+        {"secrets": ()},
+    ],
     ids=["a request", "a command's read", "nothing is mirrored"],
 )
 def test_known_work_does_not_wait(work) -> None:

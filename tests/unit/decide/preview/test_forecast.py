@@ -269,7 +269,9 @@ def _two(db: dict[str, str], key: dict[str, str], requests: dict[str, OperatorRe
     secrets = [secret_of(1, labels=good), secret_of(2, labels=db)]
     secrets += [secret_of(n, name="key", path=KEY, labels=x) for n, x in ((1, good), (2, key))]
     documents = {wanted("db").source: document(2), KEY: document(2)}
-    return world_of(documents, secrets, [service_of("api", "db_v1", "key_v1")], wishes=requests)
+    return world_of(
+        documents, secrets, [service_of("api", "db_v1", "key_v1")], operator_requests=requests
+    )
 
 
 def _named_pairs(forecast: Forecast) -> list[tuple[str, str]]:
@@ -318,7 +320,9 @@ def test_the_rolls_that_follow_rotate_are_changes_and_nothing_is_under_way(
             do=RequestCommand.ROTATE, at=PATH_CREATED, to=1, at_once=at_once, first=first
         )
     }
-    world = leased_world([generation_secret(1)], [service_of("api", "db_v1")], wishes=requests)
+    world = leased_world(
+        [generation_secret(1)], [service_of("api", "db_v1")], operator_requests=requests
+    )
     forecast = _forecast(desired_of(secrets=[leased("api")]), world)
     assert _lines(forecast) == [
         f"create db_v2: a new credential of {ROLE}",
@@ -334,7 +338,9 @@ def test_the_rolls_that_follow_resync_are_changes() -> None:
     requests = {
         "db": OperatorRequest(do=RequestCommand.RESYNC, at=PATH_CREATED, shape=secret.content.shape)
     }
-    world = world_of(document(2), [current], [service_of("api", "db_v2")], wishes=requests)
+    world = world_of(
+        document(2), [current], [service_of("api", "db_v2")], operator_requests=requests
+    )
     forecast = _forecast(desired_of(secrets=[secret]), world)
     assert [c.kind for c in forecast.changes] == [ChangeKind.CREATE, ChangeKind.ROLL]
     assert _named_pairs(forecast) == [("db", "api")]

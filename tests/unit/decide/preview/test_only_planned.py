@@ -102,7 +102,7 @@ def test_version_written_since_the_review_is_hidden() -> None:
     assert plan.conditions[0].reason == Reason.NOT_IN_PLAN
     assert plan.conditions[0].vault_version == 3
     vault = infer_vault_view(
-        DESIRED, newer.swarm, NOW, read_vault_errors(write_vault_errors(plan.seen))
+        DESIRED, newer.swarm, NOW, read_vault_errors(write_vault_errors(plan.vault_errors))
     )
     in_status = plan_of(DESIRED, World(vault, newer.swarm)).conditions[0]  # to `status` meanwhile
     assert (in_status.reason, in_status.vault_version) == (Reason.NOT_IN_PLAN, 3)

@@ -13,7 +13,15 @@ from bridge.model.swarm.view import SwarmView
 from tests.support.builders import NOW, desired_of, world_of
 
 BEFORE = Context(desired_of(secrets=[]), world_of({}, [], [], []), Memory(), NOW)
-BY_SECRET = ("verdicts", "wishes", "pauses", "resumed", "approvals", "refusals", "fields")
+BY_SECRET = (
+    "verdicts",
+    "operator_requests",
+    "pauses",
+    "resumed",
+    "approvals",
+    "refusals",
+    "fields",
+)
 BY_ID = ("standing_in", "standing_in_files", "needed_files", "unclear")
 NOT_COMPARED = ("secrets", "services", "tasks", "as_of", "vault_requests", "reads", "copies")
 

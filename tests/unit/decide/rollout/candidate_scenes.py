@@ -34,7 +34,7 @@ BOTH = desired_of(
 def rolled(*before: str, back: bool = False, index: int = 10, done: str = "") -> dict[str, str]:
     """Return the label of a roll record, which is open unless ``done`` is given."""
     references = tuple(reference(name, name.split("_v")[0]).write() for name in before)
-    record = RollRecord(before=references, index=index, at="t", back=back, done=done)
+    record = RollRecord(before=references, index=index, at="t", is_rollback=back, done=done)
     return {"vault-bridge.roll.id-api": record.write()}
 
 

@@ -16,7 +16,7 @@ API = service_of("api", "db_v2", desired_tasks=2, update_started=NOW - 3600)
 def ended(number: int, ago: float, slot: int = 1, version: str = "db_v2", **more: str) -> Task:
     """Return a task that failed some seconds ago."""
     fields = {"state": "failed", "desired_state": "shutdown", "error": f"exit {number}", **more}
-    return task_of(API, version, number=number, slot=slot, seen=NOW - ago, **fields)
+    return task_of(API, version, number=number, slot=slot, state_at=NOW - ago, **fields)
 
 
-RUNNING = [task_of(API, "db_v2", number=n, slot=n, seen=NOW - 5) for n in (1, 2)]
+RUNNING = [task_of(API, "db_v2", number=n, slot=n, state_at=NOW - 5) for n in (1, 2)]

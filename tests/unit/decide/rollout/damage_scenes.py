@@ -22,7 +22,12 @@ FAILED_ON_WEB = {
     quarantine_label_name("id-web"): Quarantine(QuarantineCause.FAILURE, THEN, "exit (3)").write()
 }
 BLOCK = BlockedRollout(
-    reason=Reason.CANNOT_BE_SCHEDULED, why="full", at=THEN, tries=1, seen="", back=False
+    reason=Reason.CANNOT_BE_SCHEDULED,
+    why="full",
+    at=THEN,
+    tries=1,
+    fingerprint="",
+    is_rollback=False,
 )
 BLOCKED = {labels.BLOCKED + "id-api": BLOCK.write()}
 REJECTED = {quarantine_label_name(): Quarantine(QuarantineCause.OPERATOR, THEN, "wrong").write()}

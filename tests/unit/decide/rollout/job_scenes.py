@@ -28,7 +28,9 @@ RECORD = "vault-bridge.roll.id-migrate"
 
 
 def scene(service=MIGRATE, rollout=SCALES, state="complete", ago=100.0, labels=None, error=""):
-    task = task_of(service, "db_v1", state=state, seen=NOW - ago, written=NOW - ago, error=error)
+    task = task_of(
+        service, "db_v1", state=state, state_at=NOW - ago, written=NOW - ago, error=error
+    )
     secrets = [secret_of(1, labels={**GOOD, **(labels or {})}), secret_of(2)]
     world = world_of(document(2), secrets, [service], [task])
     world = replace(world, swarm=with_service_kinds(world.swarm, rollout))

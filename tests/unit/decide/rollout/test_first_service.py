@@ -110,7 +110,9 @@ def updating(*tasks, **spec):
     usual = {"update": UpdateState.UPDATING, "update_started": NOW - 20, "desired_tasks": 2}
     first = service_of("a", "db_v2", monitor=5.0, **(usual | spec))
     own = [
-        task_of(first, name, number=n, slot=n % 2 + 1, created=NOW - age, seen=NOW - age, **more)
+        task_of(
+            first, name, number=n, slot=n % 2 + 1, created=NOW - age, state_at=NOW - age, **more
+        )
         for n, (name, age, more) in enumerate(tasks)
     ]
     return rotation(first, labels=under_way("a"), tasks=own)
@@ -132,7 +134,7 @@ CRASHED = ("db_v2", 18, {"state": "failed", "desired_state": "shutdown", "exit_c
         (updating(SEASONED, FRESH, ("db_v1", 99, {})), ""),
         (updating(SEASONED, FRESH, CRASHED), ""),
         (updating(SEASONED, ("db_v2", 99, {})), ""),  # the update has yet to replace that task
-        (updating(SEASONED, FRESH, torn=True), ""),
+        (updating(SEASONED, FRESH, is_inconsistent=True), ""),
     ],
 )
 def test_the_others_follow_once_all_tasks_run_and_one_has_for_the_monitor_period(world, followers):

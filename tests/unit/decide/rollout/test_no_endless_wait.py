@@ -58,7 +58,7 @@ from tests.unit.decide.rollout.candidate_scenes import (
 
 BLOCKED = {
     "vault-bridge.blocked.id-api": BlockedRollout(
-        reason=Reason.IMAGE_MISSING, why="no image", at=timestamp(NOW), back=True
+        reason=Reason.IMAGE_MISSING, why="no image", at=timestamp(NOW), is_rollback=True
     ).write()
 }
 DEFERRED = {
@@ -79,7 +79,7 @@ def without_tasks(world):
     ("phase", "first", "second", "on", "service", "in_flight"),
     [
         (Phase.IDLE, GOOD, GOOD, "db_v2", {}, False),
-        (Phase.UNKNOWN, GOOD, rolled("db_v1"), "db_v2", {"torn": True}, True),
+        (Phase.UNKNOWN, GOOD, rolled("db_v1"), "db_v2", {"is_inconsistent": True}, True),
         (Phase.BUSY, GOOD, {}, "db_v1", MOVES, False),
         (Phase.PROGRESSING, GOOD, rolled("db_v1"), "db_v2", MOVES, True),
         (Phase.PROGRESSING, GOOD, DEFERRED, "db_v2", {}, True),
@@ -118,7 +118,10 @@ def test_the_plan_carries_the_phase(phase, first, second, on, service, in_flight
     [(QuarantineCause.FAILURE, Exit.ROLL_FAILED), (QuarantineCause.OPERATOR, Exit.HELD)],
 )
 def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
-    secrets, api = versions("db", GOOD, quarantine(by)), service_of("api", "db_v1", torn=True)
+    secrets, api = (
+        versions("db", GOOD, quarantine(by)),
+        service_of("api", "db_v1", is_inconsistent=True),
+    )
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api]))
     assert (exit_code(plan), sent(plan)) == (code, [])
     assert plan.conditions[0].state != State.HELD  # that would announce a recovery from a failure
@@ -135,7 +138,7 @@ def test_an_inconsistent_read_does_not_hide_a_quarantine(by, code):
 )
 def test_a_failure_counts_before_its_rollback_is_sent(by, code, torn):
     secrets = versions("db", GOOD, quarantine(by) | rolled("db_v1"))
-    world = world_of(document(2), secrets, [service_of("api", "db_v2", torn=torn)])
+    world = world_of(document(2), secrets, [service_of("api", "db_v2", is_inconsistent=torn)])
     assert exit_code(plan_of(desired_of("api"), world)) == code
 
 
@@ -240,7 +243,9 @@ def test_a_passed_hold_gets_a_notice_only_for_an_expiring_credential(expiring):
 def test_exit_code_0_is_not_healthy_without_a_kind(exited, written):
     baked = NOW - 100
     api = service_of("api", "db_v1", completed=True, written=baked + written)
-    task = task_of(api, "db_v1", state="complete", desired_state="shutdown", seen=baked + exited)
+    task = task_of(
+        api, "db_v1", state="complete", desired_state="shutdown", state_at=baked + exited
+    )
     db = versions("db", GOOD | rolled(done=timestamp(baked)), {})
     (condition,) = plan_of(
         desired_of("api"), world_of(document(1), db[:1], [api], [task])
@@ -316,7 +321,9 @@ def test_the_replacements_of_two_dead_credentials_wait_for_the_longer_damping():
     ("is_late", "reason"), [(True, Reason.TRIED_ALONE), (False, Reason.NEW_VERSION)]
 )
 def test_a_verdict_that_was_withdrawn_late_still_protects_healthy_services(is_late, reason):
-    tries = RetriesWithoutVerdict(frame="before a release", at=timestamp(NOW - 5), is_late=is_late)
+    tries = RetriesWithoutVerdict(
+        template_hash="before a release", at=timestamp(NOW - 5), is_late=is_late
+    )
     world = suspected_by_api(second=quarantine(QuarantineCause.SERVICE, tries=tries))
     assert reason_of_web(without_tasks(world)) == reason
 

@@ -131,7 +131,7 @@ def test_newer_version_does_not_queue_behind_a_task_without_a_node(back, running
     api = service_of("api")
     tasks = [task_of(api, "db_v2", number=2, state="pending", error=NO_NODE)]
     tasks += [task_of(api, name) for name in running]
-    blocked = mark(reason=Reason.CANNOT_BE_SCHEDULED, back=back)
+    blocked = mark(reason=Reason.CANNOT_BE_SCHEDULED, is_rollback=back)
     plan = plan_of(DESIRED, world_with(GOOD, blocked, {}, on="db_v2", tasks=tasks))
     assert sent(plan) == ([["db_v3"]] if is_sent else [])
 
@@ -252,7 +252,7 @@ def test_first_task_after_scaling_up_may_die(scaled_up):
 
 def test_block_with_another_cause_keeps_its_count_of_tries():
     refused = task_of(service_of("api"), "db_v2", state="rejected", error=NO_IMAGE)
-    labels = opened("db_v1") | mark(reason=Reason.CANNOT_BE_SCHEDULED, back=False, tries=3)
+    labels = opened("db_v1") | mark(reason=Reason.CANNOT_BE_SCHEDULED, is_rollback=False, tries=3)
     world = world_with(GOOD, labels, on="db_v2", tasks=[refused], update=UpdateState.PAUSED)
     block = blocks(plan_of(DESIRED, world))["db_v2"]
     assert (block.reason, block.tries) == (Reason.IMAGE_MISSING, 3)
@@ -265,7 +265,7 @@ def test_block_of_a_version_from_a_former_path_is_dropped():
 
 
 def test_blocked_rollback_goes_to_no_older_version():
-    world = world_with(GOOD, GOOD | opened(back=True) | mark(), on="db_v2")
+    world = world_with(GOOD, GOOD | opened(is_rollback=True) | mark(), on="db_v2")
     assert sent(plan_of(DESIRED, world)) == []
 
 
@@ -327,7 +327,7 @@ def test_an_expiring_credential_waits_for_no_pipeline_to_replace_a_dead_one(from
         key = replace(key, content=replace(key.content, lease=HELD.lease))
     targets = [
         replace(db, urgent=EXPIRING),
-        replace(dead, secret=key, ended=frozenset({"id-key_v1"})),
+        replace(dead, secret=key, retired_ids=frozenset({"id-key_v1"})),
     ]
     decision = plan_rollouts(targets, frozenset(), Context(desired, world, Memory(), NOW)).decision
     starts_over = any("says nothing about db_v2" in a.why for a in actions_of(decision, Annotate))
@@ -340,7 +340,7 @@ def test_a_job_whose_second_attempt_works_has_not_failed_on_a_version(second, is
     tasks = []
     for number, state in enumerate(("failed", second)):
         error = "task: non-zero exit (1)" if state == "failed" else ""
-        ended = {"state": state, "desired_state": "shutdown", "seen": NOW - 9 + number}
+        ended = {"state": state, "desired_state": "shutdown", "state_at": NOW - 9 + number}
         tasks.append(task_of(job, "db_v2", number=number, error=error, **ended))
     plan = plan_of(DESIRED, world_with(GOOD, {}, on="db_v2", tasks=tasks, runs_once=True))
     assert (Reason.ROLL_FAILED in reasons(actions_of(plan, Annotate))) == is_set_aside
@@ -371,10 +371,10 @@ def test_a_paused_rollback_is_not_resumed_with_a_failed_release(release, is_resu
     api = service_of("api", "db_v1")
     failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
     tasks = [
-        task_of(api, "db_v1", slot=1, release="first", created=NOW - 900, seen=NOW - 900),
+        task_of(api, "db_v1", slot=1, release="first", created=NOW - 900, state_at=NOW - 900),
         task_of(api, "db_v1", number=2, slot=1, release=release, created=NOW - 200, **failed),
     ]
-    labels = GOOD | opened(back=True), quarantine(QuarantineCause.SERVICE)
+    labels = GOOD | opened(is_rollback=True), quarantine(QuarantineCause.SERVICE)
     world = world_with(*labels, tasks=tasks, update=UpdateState.PAUSED, update_started=NOW - 201)
     assert bool(actions_of(plan_of(DESIRED, world), WakeUpdater)) == is_resumed
 
@@ -384,9 +384,9 @@ def test_an_earlier_crash_loop_excuses_no_failure_of_a_leased_credential(is_leas
     api = service_of("api", "db_v1", update_started=NOW - 60)
     failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
     tasks = [
-        task_of(api, "db_v1", number=1, slot=1, created=NOW - 50, seen=NOW - 35, **failed),
-        task_of(api, "db_v1", number=2, slot=1, created=NOW - 35, seen=NOW - 20, **failed),
-        task_of(api, "db_v1", number=3, slot=1, created=NOW - 20, seen=NOW - 19),
+        task_of(api, "db_v1", number=1, slot=1, created=NOW - 50, state_at=NOW - 35, **failed),
+        task_of(api, "db_v1", number=2, slot=1, created=NOW - 35, state_at=NOW - 20, **failed),
+        task_of(api, "db_v1", number=3, slot=1, created=NOW - 20, state_at=NOW - 19),
     ]
     lease = lease_labels("db/creds/app/2", "accessor", "shop") if is_leased else {}
     world = world_of(document(2), versions("db", GOOD, lease), [api], tasks)

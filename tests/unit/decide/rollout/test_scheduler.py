@@ -32,7 +32,7 @@ from tests.support.builders import (
 )
 
 KEY = KvPath("", "secret", "apps/key")
-ALL_BACK = Rollout(bake=2.0, all_go_back=True)
+ALL_BACK = Rollout(bake=2.0, rolls_back_all=True)
 EARLY = {"update_started": NOW - 1000, "monitor": 1.0}
 
 
@@ -128,7 +128,7 @@ def test_failed_service_that_waits_for_the_next_version_is_not_in_flight() -> No
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
     failed = secret_of(2, labels={**rolling("api"), **everywhere})
     secrets = [secret_of(1, labels=FAILED), failed, secret_of(3)]
-    rollout = Rollout(bake=2.0, all_go_back=True, waves=(("first",), ("api",)))
+    rollout = Rollout(bake=2.0, rolls_back_all=True, waves=(("first",), ("api",)))
     world = world_of(document(3), secrets, [first, api], [died, task_of(first, "db_v1")])
     plan = plan_of(desired_of("first", "api", rollout=rollout), world)
     assert rolls(plan) == ["first"]

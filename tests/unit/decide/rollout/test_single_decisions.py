@@ -81,7 +81,9 @@ def test_the_bridges_own_rollback_to_the_alias_is_no_deploy(rollback_index, is_b
     rollback = rolled(back=True, index=rollback_index)
     secrets = versions("db", GOOD | rollback, rolled("db_v1", index=5))
     crashes = [
-        task_of(api, "db_v2", number=n, slot=1, created=NOW - 20 + n, seen=NOW - 19 + n, **CRASHED)
+        task_of(
+            api, "db_v2", number=n, slot=1, created=NOW - 20 + n, state_at=NOW - 19 + n, **CRASHED
+        )
         for n in (1, 2)
     ]
     tasks = [*crashes, task_of(api, "db", number=3, slot=1, created=NOW - 5)]
@@ -92,9 +94,12 @@ def test_a_verdict_is_final_once_a_later_task_has_stayed_up_on_the_former_versio
     api = service_of("api", "db_v1", update_started=NOW - 3000)
     at = timestamp(NOW - 3000)
     mark = Quarantine(
-        QuarantineCause.FAILURE, at, "it died", tries=RetriesWithoutVerdict(frame=api.frame, at=at)
+        QuarantineCause.FAILURE,
+        at,
+        "it died",
+        tries=RetriesWithoutVerdict(template_hash=api.template_hash, at=at),
     )
-    task = task_of(api, "db_v1", created=NOW - 2990, seen=NOW - 2980)
+    task = task_of(api, "db_v1", created=NOW - 2990, state_at=NOW - 2980)
     world = world_of(document(2), versions("db", GOOD, {MARK: mark.write()}), [api], [task])
     assert Quarantine.read(written(plan_of(DESIRED, world), "db_v2")[MARK]).is_final
 
@@ -148,7 +153,10 @@ def test_a_suspect_stays_one_while_another_secret_may_repair_the_service():
 def test_a_failed_job_blames_no_version_on_which_a_server_runs():
     job = service_of("api", "db_v2", runs_once=True)
     web = service_of("web", "db_v2")
-    tasks = [task_of(job, "db_v2", created=NOW - 9, seen=NOW - 5, **CRASHED), task_of(web, "db_v2")]
+    tasks = [
+        task_of(job, "db_v2", created=NOW - 9, state_at=NOW - 5, **CRASHED),
+        task_of(web, "db_v2"),
+    ]
     secrets = versions("db", GOOD, {})
     alone = world_of(document(2), secrets, [job], tasks[:1])
     assert MARK in written(plan_of(DESIRED, alone), "db_v2")
@@ -159,7 +167,7 @@ def test_a_failed_job_blames_no_version_on_which_a_server_runs():
 @pytest.mark.parametrize("held", [["db_v1"], []])
 def test_a_restart_is_noted_only_on_a_version_that_the_service_has(held):
     api = service_of("api", *held, written=NOW - 900, update_started=NOW - 900)
-    task = task_of(api, *held, slot=1, created=NOW - 5, seen=NOW - 4)
+    task = task_of(api, *held, slot=1, created=NOW - 5, state_at=NOW - 4)
     plan = plan_of(DESIRED, world_of(document(1), versions("db", GOOD), [api], [task]))
     assert (RESTARTS + api.id in written(plan, "db_v1")) == bool(held)
 
@@ -174,7 +182,7 @@ def test_a_hand_made_secret_stays_beside_the_file_that_the_service_has():
 @pytest.mark.parametrize("torn", [False, True])
 @pytest.mark.parametrize("state", [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_COMPLETED])
 def test_a_version_that_swarm_has_rolled_back_reaches_no_further_service(state, torn):
-    api = service_of("api", "db_v1", update=state, update_started=NOW - 9, torn=torn)
+    api = service_of("api", "db_v1", update=state, update_started=NOW - 9, is_inconsistent=torn)
     secrets = versions("db", GOOD, rolled("db_v1"))
     world = world_of(document(2), secrets, [api, service_of("web", "db_v1")])
     assert sent(plan_of(desired_of("api", "web"), world)) == []

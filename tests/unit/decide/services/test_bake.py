@@ -34,7 +34,7 @@ def seconds_up_when_good(shop):
             break
     assert shop.swarm.service(shop.service)["UpdateStatus"]["State"] == "completed"
     (task,) = (task for task in shop.look().tasks if task.running)
-    return parse_seconds(newest(shop).good) - task.seen
+    return parse_seconds(newest(shop).good) - task.state_at
 
 
 @pytest.mark.parametrize(("bake", "monitor"), [(29, 29), (29, 5), (5, 29)])

@@ -12,9 +12,9 @@ API = service_of("api", "db_v2")
 
 
 def test_latest_error_is_reported_even_if_later_tasks_exited_without_one() -> None:
-    early = task_of(API, "db_v2", error="exit 1", seen=1.0, state="failed")
-    late = task_of(API, "db_v2", error="exit 2", seen=2.0, state="failed")
-    done = task_of(API, "db_v2", seen=3.0, state="complete")
+    early = task_of(API, "db_v2", error="exit 1", state_at=1.0, state="failed")
+    late = task_of(API, "db_v2", error="exit 2", state_at=2.0, state="failed")
+    done = task_of(API, "db_v2", state_at=3.0, state="complete")
     assert latest_task_error([late, early, done], API.secret_ids) == "a task reported: exit 2"
 
 

@@ -47,7 +47,7 @@ def rolling(tasks, run, service=API, **record):
 def ran_once(seconds=2.0, ago=100.0):
     """Return the slot of a timer that waits for its second run."""
     at = NOW - ago
-    done = {"state": "complete", "desired_state": "shutdown", "seen": at, "written": at}
+    done = {"state": "complete", "desired_state": "shutdown", "state_at": at, "written": at}
     return [
         task_of(API, "db_v2", number=1, slot=1, created=at - seconds, **done),
         task_of(API, "db_v2", number=2, slot=1, created=at, state="ready", desired_state="ready"),
@@ -79,7 +79,13 @@ def test_a_timer_that_has_run_once_is_healthy_during_its_delay():
 def test_the_delay_after_a_task_that_did_not_exit_is_no_part_of_the_next_run(error):
     at = NOW - 100 - 3602
     state = "rejected" if "image" in error else "failed"
-    ended = {"state": state, "desired_state": "shutdown", "error": error, "seen": at, "written": at}
+    ended = {
+        "state": state,
+        "desired_state": "shutdown",
+        "error": error,
+        "state_at": at,
+        "written": at,
+    }
     before = task_of(API, "db_v2", number=0, slot=1, created=at - 1, **ended)
     assert measured(TIMER, [before, *ran_once(seconds=3602)]) == 2.0
 
@@ -105,7 +111,7 @@ def test_a_timer_bakes_on_one_run_that_nobody_saw():
 def with_a_failed_update(ago, **spec):
     """Return the slot of a timer that ran until 100 s ago, and a crashed task of another spec."""
     at = NOW - ago
-    crash = {"state": "failed", "desired_state": "shutdown", "seen": at, "written": at}
+    crash = {"state": "failed", "desired_state": "shutdown", "state_at": at, "written": at}
     failed = task_of(API, "db_v2", number=3, slot=1, created=at - 1, **crash)
     exited, waiting = ran_once(seconds=60)
     return [exited, replace(failed, **spec), replace(waiting, created=max(waiting.created, at))]
@@ -122,7 +128,7 @@ def test_a_run_that_outlives_a_failed_update_is_regular_and_counts_in_full(spec)
 
 
 @pytest.mark.parametrize("spec", [*OTHER_SPECS, {}])
-@pytest.mark.parametrize("misdated", [{}, {"seen": NOW}, {"written": NOW}])
+@pytest.mark.parametrize("misdated", [{}, {"state_at": NOW}, {"written": NOW}])
 def test_a_run_before_a_failed_update_shows_nothing_about_the_time_after_it(spec, misdated):
     """A node's clock may be ahead, and a node that reconnects writes its ended tasks again."""
     exited, *later = with_a_failed_update(50, **spec)
@@ -261,7 +267,7 @@ def test_two_short_runs_of_a_timer_fail_a_rollout():
 
 
 def test_the_wait_for_its_delay_is_no_part_of_a_run():
-    began_late = [replace(task, seen=NOW + 590) for task in slot(last="running")]
+    began_late = [replace(task, state_at=NOW + 590) for task in slot(last="running")]
     assert after_minutes(10, began_late, TIMER, longest_run=60) == Reason.BAKING
 
 
@@ -273,6 +279,6 @@ def test_a_first_run_that_outlasts_the_delay_counts_in_full():
 @pytest.mark.parametrize(("tasks", "seconds"), [(ran_once(), 1), (ran_once()[1:], 0)])
 def test_a_timers_delay_counts_towards_a_trial_only_after_a_run(tasks, seconds):
     key = (API.id, "id-db_v2")
-    memory = Memory(trials={key: TimeOnAliasedVersion(looked=NOW - 1)})
+    memory = Memory(trials={key: TimeOnAliasedVersion(read_at=NOW - 1)})
     context = Context(DESIRED, rolling(tasks, 2.0, TIMER), memory, NOW)
     assert times_on_aliased_versions(context)[key].current == seconds

@@ -65,7 +65,7 @@ def test_a_longer_bake_shows_its_cause_and_its_end():
     _, condition = scene.status()
     assert condition.reason == Reason.BAKING
     assert "health check" in condition.message
-    assert timestamp(task.seen + 190) in condition.message
+    assert timestamp(task.state_at + 190) in condition.message
 
 
 def test_a_rollback_gets_no_longer_bake():

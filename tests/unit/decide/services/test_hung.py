@@ -140,7 +140,7 @@ def test_a_rollback_for_a_machine_that_came_back_is_not_the_versions_fault(
     )
     stopped = replace(lost_task, lost=False, state="shutdown")
     inconsistent = world_of(
-        document(2), SECRETS, [replace(rolled_back, torn=True)], [STALE, stopped]
+        document(2), SECRETS, [replace(rolled_back, is_inconsistent=True)], [STALE, stopped]
     )
     _, memory = after(DESIRED, inconsistent, 1, memory=memory)  # its event woke us in the middle
     world = world_of(document(2), SECRETS, [rolled_back], [STALE, stopped])

@@ -56,7 +56,7 @@ OLD = task_of(API, "db_v1", number=1)
 
 def new_task(state: str, error: str = "", number: int = 2, **more: Any) -> Task:
     """Return a task with version 2."""
-    return task_of(API, "db_v2", number=number, state=state, error=error, seen=NOW - 1, **more)
+    return task_of(API, "db_v2", number=number, state=state, error=error, state_at=NOW - 1, **more)
 
 
 def judged(
@@ -95,7 +95,7 @@ def test_task_that_never_started_quarantines_nothing(
     plan = judged(service, [OLD, task], opened("db_v1"))
     assert nobody_is_blamed(plan)
     block = blocks(plan)["db_v2"]
-    assert (block.reason, block.tries, block.back) == (reason, 1, True)
+    assert (block.reason, block.tries, block.is_rollback) == (reason, 1, True)
     assert task.error in block.why
     (condition,) = plan.conditions[0].services
     assert (condition.state, condition.reason) == (State.HELD, reason)
@@ -116,7 +116,8 @@ def test_block_explains_rejected_tasks_after_its_rollback_and_hides_no_crashes(
     service = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     running = task_of(service, "db_v1", number=1)
     failed = [
-        replace(running, id=f"t{ago}", state=state, error=error, seen=NOW - ago) for ago in (2, 1)
+        replace(running, id=f"t{ago}", state=state, error=error, state_at=NOW - ago)
+        for ago in (2, 1)
     ]
     (condition,) = judged(service, [running, *failed], mark(), seconds=1).conditions
     assert (condition.state, condition.reason) == expected
@@ -157,7 +158,7 @@ def test_task_that_stays_in_preparing_blocks_the_rollout() -> None:
 
 def test_refusal_does_not_count_once_another_node_runs_the_task() -> None:
     """The task that runs now was seen after the refusal."""
-    tasks = [new_task("rejected", NO_IMAGE), task_of(API, "db_v2", number=3, seen=NOW)]
+    tasks = [new_task("rejected", NO_IMAGE), task_of(API, "db_v2", number=3, state_at=NOW)]
     plan = judged(replace(API, update=UpdateState.COMPLETED), tasks, opened("db_v1"))
     assert not blocks(plan)
 
@@ -195,9 +196,11 @@ def test_only_tasks_of_the_latest_update_explain_swarms_rollback(
     crashed: float, words: str
 ) -> None:
     """The engine still lists those of an earlier one, which had one of the same versions."""
-    refused = task_of(API, "db_v1", "key_v2", state="rejected", error=NO_IMAGE, seen=NOW - 30)
+    refused = task_of(API, "db_v1", "key_v2", state="rejected", error=NO_IMAGE, state_at=NOW - 30)
     error = "task: non-zero exit (3)"
-    stopped = task_of(API, "db_v1", "key_v1", number=2, state="failed", error=error, seen=crashed)
+    stopped = task_of(
+        API, "db_v1", "key_v1", number=2, state="failed", error=error, state_at=crashed
+    )
     moved = (refused if words else stopped).secret_ids
     assert start_error_behind_rollback([refused, stopped], moved) == words
 
@@ -247,7 +250,7 @@ def test_blocked_service_returns_to_the_version_it_had_and_not_to_the_next_older
 ) -> None:
     """Any other version needs new tasks, which do not start either."""
     api = service_of("api", "db_v3", update=UpdateState.UPDATING)
-    tasks = [task_of(api, "db_v3", number=2, state="rejected", error=NO_IMAGE, seen=NOW - 1)]
+    tasks = [task_of(api, "db_v3", number=2, state="rejected", error=NO_IMAGE, state_at=NOW - 1)]
     tasks += [] if runs is None else [task_of(service_of("api", *runs), *runs, number=1)]
     blocked = secret_of(3, labels=opened(*before) | mark())
     by_hand = DockerSecret("id-by_hand", "by_hand", 0.0)
@@ -260,11 +263,13 @@ def test_blocked_service_returns_to_the_version_it_had_and_not_to_the_next_older
 
 def test_blocked_service_that_somebody_else_changed_is_not_rolled_back() -> None:
     """The error is reported, and the owner's change is left alone."""
-    service = replace(API, frame="another", update=UpdateState.PAUSED)
-    labels = opened("db_v1", frame="former")
+    service = replace(API, template_hash="another", update=UpdateState.PAUSED)
+    labels = opened("db_v1", template_hash="former")
     plan = judged(service, [OLD, new_task("rejected", NO_IMAGE)], labels)
-    assert not blocks(plan)["db_v2"].back
-    plan = judged(service, [OLD, new_task("rejected", NO_IMAGE)], {**labels, **mark(back=False)})
+    assert not blocks(plan)["db_v2"].is_rollback
+    plan = judged(
+        service, [OLD, new_task("rejected", NO_IMAGE)], {**labels, **mark(is_rollback=False)}
+    )
     assert not plan.chains
     assert plan.conditions[0].reason == Reason.IMAGE_MISSING
 
@@ -275,10 +280,10 @@ def test_service_is_not_rolled_back_if_no_node_takes_any_task() -> None:
     It is not rolled back either if some of its tasks come up later.
     """
     waits = new_task("pending", NO_NODE)
-    assert not blocks(judged(API, [waits], opened("db_v1")))["db_v2"].back
+    assert not blocks(judged(API, [waits], opened("db_v1")))["db_v2"].is_rollback
     noted = {
         **opened("db_v1"),
-        **mark(reason=Reason.CANNOT_BE_SCHEDULED, why=NO_NODE, back=False),
+        **mark(reason=Reason.CANNOT_BE_SCHEDULED, why=NO_NODE, is_rollback=False),
     }
     two = replace(API, desired_tasks=2)
     plan = judged(two, [waits, new_task("running", number=3)], noted)
@@ -317,17 +322,19 @@ def unchanged() -> str:
     """Return the fingerprint of the surroundings in these tests."""
     service = replace(API, update=UpdateState.PAUSED)
     plan = judged(service, [OLD, new_task("rejected", NO_IMAGE)], opened("db_v1"))
-    return blocks(plan)["db_v2"].seen
+    return blocks(plan)["db_v2"].fingerprint
 
 
 def test_blocked_rollout_is_retried_with_backoff() -> None:
     """30 s and the time to bake, then twice as long; at most 10 minutes."""
     for tries, pause in ((1, 32.0), (2, 64.0), (99, 600.0)):
-        held = plan_after_rollback(mark(pause - 1, tries=tries, seen=unchanged()))
+        held = plan_after_rollback(mark(pause - 1, tries=tries, fingerprint=unchanged()))
         assert not actions_of(held, RollService)
         assert held.conditions[0].reason == Reason.IMAGE_MISSING
         assert held.finished
-    (roll,) = actions_of(plan_after_rollback(mark(601.0, tries=99, seen=unchanged())), RollService)
+    (roll,) = actions_of(
+        plan_after_rollback(mark(601.0, tries=99, fingerprint=unchanged())), RollService
+    )
     assert [swap.to_name for swap in roll.swaps] == ["db_v2"]
 
 
@@ -339,7 +346,7 @@ def test_change_of_nodes_service_or_configuration_brings_the_retry_forward() -> 
     same = {f"{BLOCKED}id-api": replace(block, at=timestamp(NOW - 6)).write()}
     assert not actions_of(plan_after_rollback(same), RollService)
     assert actions_of(plan_after_rollback(same, nodes="another"), RollService)
-    for change in ({"setup": "stop-first"}, {"frame": "another image"}):
+    for change in ({"setup": "stop-first"}, {"template_hash": "another image"}):
         changed = service_of("api", "db_v1", **change)
         secrets = [secret_of(1, labels=PROVEN), secret_of(2, labels=same)]
         world = world_of(document(2), secrets, [changed])
@@ -369,7 +376,7 @@ def test_a_service_whose_present_tasks_do_not_start_waits_for_them() -> None:
 def test_a_newer_version_waits_with_the_one_that_was_blocked() -> None:
     secrets = [
         secret_of(1, labels=PROVEN),
-        secret_of(2, labels=mark(20.0, seen=unchanged())),
+        secret_of(2, labels=mark(20.0, fingerprint=unchanged())),
         secret_of(3),
     ]
     world = world_of(document(3), secrets, [service_of("api", "db_v1")])
@@ -390,7 +397,7 @@ def test_block_is_dropped_when_the_rollout_has_baked() -> None:
 def test_blocked_rollback_is_not_rolled_back_further() -> None:
     """If the former version does not start either, the service stays on it."""
     service = service_of("api", "db_v1", update=UpdateState.PAUSED)
-    refused = task_of(service, "db_v1", state="rejected", error=NO_IMAGE, seen=NOW)
+    refused = task_of(service, "db_v1", state="rejected", error=NO_IMAGE, state_at=NOW)
     secrets = [secret_of(1, labels={**PROVEN, **opened()}), secret_of(2, labels=mark())]
     world = world_of(document(2), secrets, [service], [refused])
     plan, _ = after(DESIRED, world, 1, 9)
@@ -440,7 +447,7 @@ def test_restarts_of_refused_tasks_do_not_count_against_the_version_at_the_timeo
     plan = judged(service, tasks, opened("db_v1"), seconds=70)
     assert nobody_is_blamed(plan)
     assert blocks(plan)["db_v2"].reason == Reason.CANNOT_START
-    long = [*refused, replace(new_task("starting"), seen=NOW - 30)]
+    long = [*refused, replace(new_task("starting"), state_at=NOW - 30)]
     assert not nobody_is_blamed(judged(service, long, opened("db_v1"), seconds=70))
 
 
@@ -476,7 +483,7 @@ def test_scheduling_error_is_reported_with_its_remedy(error: str, remedy: str) -
 @pytest.mark.parametrize(("torn", "over"), [(False, True), (True, False)])
 def test_inconsistent_read_does_not_drop_a_block(torn: bool, over: bool) -> None:
     """The read does not show reliably whether the service has the version."""
-    service = replace(API, update=UpdateState.COMPLETED, torn=torn)
+    service = replace(API, update=UpdateState.COMPLETED, is_inconsistent=torn)
     world = world_of(
         document(2), [secret_of(1, labels=PROVEN), secret_of(2, labels=mark())], [service]
     )

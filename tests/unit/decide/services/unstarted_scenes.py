@@ -37,7 +37,11 @@ def opened(*before: str, **more: Any) -> dict[str, str]:
 
 def mark(ago: float = 0.0, **more: Any) -> dict[str, str]:
     """Return the label of a rollout of ``api`` that was blocked some seconds ago."""
-    fields: dict[str, Any] = {"reason": Reason.IMAGE_MISSING, "why": NO_IMAGE, "back": True} | more
+    fields: dict[str, Any] = {
+        "reason": Reason.IMAGE_MISSING,
+        "why": NO_IMAGE,
+        "is_rollback": True,
+    } | more
     return {f"{BLOCKED}id-api": BlockedRollout(at=timestamp(NOW - ago), **fields).write()}
 
 

@@ -32,9 +32,9 @@ BAKED = replace(OPEN, done=timestamp(NOW - 50))
 def slot(*runs, last="ready", ago=1.0, state="complete", **more):
     """Return a slot whose tasks ran for some seconds each, and the successor of the latest."""
     at = NOW - ago
-    tasks = [task_of(API, "db_v2", number=0, slot=1, state=last, created=at, seen=at)]
+    tasks = [task_of(API, "db_v2", number=0, slot=1, state=last, created=at, state_at=at)]
     for number, run in enumerate(reversed(runs), 1):
-        times = {"created": at - run - API.restart_delay, "written": at, "seen": at}
+        times = {"created": at - run - API.restart_delay, "written": at, "state_at": at}
         fields = {"state": state, "desired_state": "shutdown", **times, **more}
         tasks.append(task_of(API, "db_v2", number=number, slot=1, **fields))
         at = times["created"]

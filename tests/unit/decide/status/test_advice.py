@@ -43,7 +43,7 @@ def test_a_reason_has_steps_if_somebody_acts_on_it():
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.key)
 def test_steps_name_the_keys_of_every_source_type(kind):
-    reasons = [Reason.MOUNT_MISSING, *([Reason.ROLE_MISSING] if kind.noun.leased else [])]
+    reasons = [Reason.MOUNT_MISSING, *([Reason.ROLE_MISSING] if kind.source_type.leased else [])]
     for reason in reasons:
         assert any(kind.key in step.kinds for step in USUAL_STEPS[reason]), reason
 
@@ -51,7 +51,7 @@ def test_steps_name_the_keys_of_every_source_type(kind):
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.key)
 def test_a_new_source_gets_the_advice_of_one_with_its_properties(kind, monkeypatch):
     monkeypatch.setattr(source, "_KINDS", list(vars(source)["_KINDS"]))
-    type("New", (kind.noun,), {"key": "new"})
+    type("New", (kind.source_type,), {"key": "new"})
     for steps in USUAL_STEPS.values():
         expected = [step for step in steps if step.applies_to(kind.key) and not step.kinds]
         assert [step for step in steps if step.applies_to("new")] == expected
@@ -96,7 +96,7 @@ def test_each_service_gets_its_own_steps():
 
 def _after_refusal(request, *secrets):
     wishes = {"db": replace(request, refused="no")}
-    world = world_of(document(2), secrets, [service_of("api", "db_v1")], wishes=wishes)
+    world = world_of(document(2), secrets, [service_of("api", "db_v1")], operator_requests=wishes)
     (condition,) = plan_of(desired_of("api"), world).conditions
     return actions(condition, cause=Reason.WISH_REFUSED)
 

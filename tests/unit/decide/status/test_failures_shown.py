@@ -46,8 +46,8 @@ def test_one_crash_in_a_short_task_history_is_reported_for_a_minute(age, state):
     crash = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (3)"}
     began = NOW - age
     tasks = [
-        task_of(api, "db_v1", slot=1, created=began, seen=began + 5, **crash),
-        task_of(api, "db_v1", number=2, slot=1, created=began + 5, seen=began + 10),
+        task_of(api, "db_v1", slot=1, created=began, state_at=began + 5, **crash),
+        task_of(api, "db_v1", number=2, slot=1, created=began + 5, state_at=began + 10),
     ]
     secret = secret_of(1, labels={GOOD: timestamp(LONG_AGO)})
     (db,) = plan_of(desired_of("api"), world_of(document(1), [secret], [api], tasks)).conditions

@@ -62,8 +62,8 @@ def test_the_next_version_comes_before_a_held_service(version_hold, rank):
 @pytest.mark.parametrize(
     ("fields", "rank"),
     [
-        ({"audit": AuditHead(trouble="full")}, Rank.UP_TO_DATE),
-        ({"audit": AuditHead(trouble="full", holds=True)}, Rank.AUDIT_UNWRITABLE),
+        ({"audit": AuditHead(error="full")}, Rank.UP_TO_DATE),
+        ({"audit": AuditHead(error="full", holds=True)}, Rank.AUDIT_UNWRITABLE),
         ({"labels": FAILED_ON_WEB}, Rank.FAILED_ON_REMOVED),
         ({"labels": FAILED_ON_WEB | REJECTED}, Rank.UP_TO_DATE),
     ],

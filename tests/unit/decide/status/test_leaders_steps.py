@@ -33,7 +33,7 @@ def test_the_steps_of_each_reason_are_the_same(monkeypatch, reason, own):
         leaders = decide(desired, world, Memory(), NOW)
 
     vault = infer_vault_view(
-        desired, world.swarm, NOW, read_vault_errors(write_vault_errors(leaders.seen))
+        desired, world.swarm, NOW, read_vault_errors(write_vault_errors(leaders.vault_errors))
     )
     commands = decide(desired, World(vault, world.swarm), Memory(), NOW)
 

@@ -59,7 +59,9 @@ def decided_with(*problems):
         pauses=pauses,
         has_state=Reason.STATE_LOST not in problems,
     )
-    memory = Memory(second_looks={"db": PendingConfirmation(Reason.PERMISSION_DENIED, NOW - 60)})
+    memory = Memory(
+        pending_confirmations={"db": PendingConfirmation(Reason.PERMISSION_DENIED, NOW - 60)}
+    )
     return decide_with_steps(desired_of(secrets=[secret]), world, memory, NOW)
 
 

@@ -145,7 +145,7 @@ def test_leaders_vault_errors_are_known_without_reading_vault(
     memory = next_memory(ONE, Memory(), world, (), NOW)
     later = replace(world, vault=replace(world.vault, as_of=NOW + 1))
     leader = decide(ONE, later, memory, NOW + 1)
-    published = read_vault_errors(write_vault_errors(leader.seen))
+    published = read_vault_errors(write_vault_errors(leader.vault_errors))
     condition = _only_condition(_inferred(world, published))
     expected = _only_condition(leader)
     assert (condition.state, condition.reason) == (expected.state, expected.reason)
@@ -163,13 +163,15 @@ def test_vault_outage_is_one_entry_that_stays_equal_between_reads() -> None:
         decide(desired, replace(world, vault=replace(world.vault, again=at)), Memory(), NOW)
         for at in (NOW + 5, NOW + 9)
     ]
-    assert set(planned[0].seen) == {ALL_SECRETS}
-    assert write_vault_errors(planned[0].seen) == write_vault_errors(planned[1].seen)
+    assert set(planned[0].vault_errors) == {ALL_SECRETS}
+    assert write_vault_errors(planned[0].vault_errors) == write_vault_errors(
+        planned[1].vault_errors
+    )
 
 
 def test_synced_secret_is_synced_without_reading_vault() -> None:
     world = world_of(document(2), [secret_of(1), secret_of(2)], [service_of("api", "db_v2")])
-    assert plan_of(ONE, world).seen == {}
+    assert plan_of(ONE, world).vault_errors == {}
     condition = _only_condition(_inferred(world, {}))
     assert (condition.vault_version, condition.running_version) == (2, 2)
     assert condition == _only_condition(plan_of(ONE, world))
@@ -180,7 +182,7 @@ def test_refused_content_is_known_without_reading_vault() -> None:
     verdict = ContentVerdict(identity(2), shape, Reason.FIELD_MISSING, "there is no field password")
     world = world_of(document(2), [secret_of(1)], [service_of("api", "db_v1")])
     world = replace(world, swarm=replace(world.swarm, verdicts={"db": verdict}))
-    for seen in ({}, plan_of(ONE, world).seen):
+    for seen in ({}, plan_of(ONE, world).vault_errors):
         condition = _only_condition(_inferred(world, seen))
         assert (condition.reason, condition.vault_version) == (Reason.FIELD_MISSING, 2)
 
@@ -200,7 +202,7 @@ def test_content_that_one_secret_lacks_holds_up_no_other_of_its_path(
     ]
     services = [service_of("api", "db_v1", "other_v2")]
     world = world_of(document(2), mirrored, services, verdicts={"db": verdict})
-    seen = plan_of(desired, world).seen
+    seen = plan_of(desired, world).vault_errors
     assert set(seen) == {"db"}
     vault = infer_vault_view(desired, world.swarm, NOW, read_vault_errors(write_vault_errors(seen)))
     shown = plan_of(desired, World(vault, world.swarm)).conditions
@@ -223,7 +225,7 @@ def test_very_many_errors_become_one_entry() -> None:
     missing = Unreadable(Reason.PATH_MISSING, "there is none")
     paths = {KvPath("", "secret", f"p{n}"): missing for n in range(201)}
     desired = desired_of(secrets=[wanted(path.path, path=path) for path in paths])
-    seen = plan_of(desired, world_of(paths)).seen
+    seen = plan_of(desired, world_of(paths)).vault_errors
     assert set(seen) == {ALL_SECRETS}
 
 

@@ -34,12 +34,17 @@ FORMER = {
 def test_the_version_becomes_a_suspect_if_a_rollback_is_possible(
     former, crashes, is_retried, has_failed
 ):
-    api = service_of("api", "db_v2", index=12, update_started=NOW - 3600, frame="f")
+    api = service_of("api", "db_v2", index=12, update_started=NOW - 3600, template_hash="f")
     crash = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (3)"}
-    tasks = [task_of(api, "db_v2", number=n, slot=1, seen=NOW - n, **crash) for n in range(crashes)]
+    tasks = [
+        task_of(api, "db_v2", number=n, slot=1, state_at=NOW - n, **crash) for n in range(crashes)
+    ]
     if is_retried:
         tasks.append(task_of(api, "db_v2", number=9, slot=1, state="ready"))
-    secrets = [*FORMER[former], secret_of(2, labels=record(before=former, frame="f", untried=True))]
+    secrets = [
+        *FORMER[former],
+        secret_of(2, labels=record(before=former, template_hash="f", untried=True)),
+    ]
     plan = plan_of(desired_of("api"), world_of(document(2), secrets, [api], tasks))
     labels = (note.put.get(quarantine_label_name(api.id)) for note in actions_of(plan, Annotate))
     marks = [Quarantine.read(label).by for label in labels if label]

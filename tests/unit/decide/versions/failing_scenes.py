@@ -24,5 +24,5 @@ DONE = {
 def ended(ago: float, **more: Any) -> Task:
     """Return a task of ``api`` that failed on the new version, some seconds ago."""
     how: dict[str, Any] = {"state": "failed", "error": "task: non-zero exit (1)", "slot": 1}
-    how |= {"desired_state": "shutdown", "seen": NOW - ago, "number": int(ago) + 9}
+    how |= {"desired_state": "shutdown", "state_at": NOW - ago, "number": int(ago) + 9}
     return task_of(API, "db_v2", **how | more)

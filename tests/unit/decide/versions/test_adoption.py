@@ -48,7 +48,7 @@ def adopt_request(adopts: tuple[AdoptionMatch, ...] = ADOPTS) -> dict[str, Any]:
     """Return the state config's part of a world with a pending ``adopt``."""
     request = OperatorRequest(do=RequestCommand.ADOPT, at=LATE, adopts=adopts)
     assert OperatorRequest.read(request.write()) == request
-    return {"wishes": {"db": request}}
+    return {"operator_requests": {"db": request}}
 
 
 def carried_out(world: World, plan: Plan, *, notes: int | None = None) -> World:
@@ -58,8 +58,10 @@ def carried_out(world: World, plan: Plan, *, notes: int | None = None) -> World:
         replace(secret, labels={**secret.labels, **labels.get(secret.id, {})})
         for secret in world.swarm.secrets
     )
-    requests = {} if notes is None else world.swarm.wishes
-    return replace(world, swarm=replace(world.swarm, secrets=tuple(secrets), wishes=requests))
+    requests = {} if notes is None else world.swarm.operator_requests
+    return replace(
+        world, swarm=replace(world.swarm, secrets=tuple(secrets), operator_requests=requests)
+    )
 
 
 def changes(plan: Plan) -> list[Any]:
@@ -110,7 +112,9 @@ def test_hand_made_version_that_vault_lacks_is_never_removed() -> None:
     newer = replace(after, vault=world_of(document(5)).vault)
     assert not actions_of(plan_of(desired, newer), RemoveSecret)
     forget = {"db": OperatorRequest(do=RequestCommand.FORGET, at=LATE)}
-    gone = replace(after, swarm=replace(after.swarm, wishes=forget, services=(), tasks=()))
+    gone = replace(
+        after, swarm=replace(after.swarm, operator_requests=forget, services=(), tasks=())
+    )
     plan = plan_of(replace(desired, secrets=()), gone)
     assert [action.docker_name for action in actions_of(plan, RemoveSecret)] == ["db_v3"]
     given_back = {note.docker_name: note.drop for note in actions_of(plan, Annotate)}

@@ -102,13 +102,15 @@ def test_an_approval_stays_until_its_version_is_mirrored():
 def test_a_requested_generation_is_issued_and_rolled_outside_windows():
     desired = desired_of(secrets=[leased("api")], rollout=Rollout(windows=CLOSED))
     api, first = [service_of("api", "db_v1")], generation_secret(1)
-    held = leased_world([first], api, wishes=ROTATE)
+    held = leased_world([first], api, operator_requests=ROTATE)
     assert not actions_of(plan_of(desired, held), MintGeneration)
 
     approval = approval_of_waiting_version(TERMS, held.swarm.versions, held.swarm)
     assert (approval.version, approval.created) == (2, NEXT_GENERATION)
     approvals = {"db": Approval.read(approval.write())}
-    plan = plan_of(desired, leased_world([first], api, wishes=ROTATE, approvals=approvals))
+    plan = plan_of(
+        desired, leased_world([first], api, operator_requests=ROTATE, approvals=approvals)
+    )
     assert actions_of(plan, MintGeneration)
     assert not actions_of(plan, NoteState)
 
@@ -124,7 +126,7 @@ def test_a_later_rollback_ends_the_approval_of_the_next_generation(rolled_back_a
     world = leased_world(
         [generation_secret(1), generation_secret(2)],
         [service_of("api", "db_v2")],
-        wishes={
+        operator_requests={
             "db": OperatorRequest(do=RequestCommand.ROLLBACK, at=timestamp(rolled_back_at), to=1)
         },
         approvals={"db": approval},
@@ -140,7 +142,7 @@ def test_no_generation_is_approved_that_nobody_has_requested():
 
 def test_no_version_is_approved_during_a_rollback():
     rollback = {"db": OperatorRequest(do=RequestCommand.ROLLBACK, at="t", to=1)}
-    swarm = world_of(document(2), [secret_of(1), secret_of(2)], wishes=rollback).swarm
+    swarm = world_of(document(2), [secret_of(1), secret_of(2)], operator_requests=rollback).swarm
     assert approval_of_waiting_version(TERMS, swarm.versions_of("default", "db"), swarm) is None
 
 

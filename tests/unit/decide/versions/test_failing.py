@@ -38,7 +38,7 @@ WEB = service_of("web", "db_v2")
 
 def now(**more: Any) -> Task:
     """Return the latest task of ``api``, which runs unless it is said not to."""
-    return task_of(API, "db_v2", slot=1, seen=NOW - 4, **more)
+    return task_of(API, "db_v2", slot=1, state_at=NOW - 4, **more)
 
 
 def plan_for(*tasks: Task, api: Service = API, **more: Any) -> Plan:
@@ -110,7 +110,7 @@ def test_a_service_that_fails_keeps_no_newer_version_away() -> None:
     """Neither a version from Vault nor a requested credential: either may be the cure."""
     crashes = [ended(60), ended(20)]
     request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 1), to=2)
-    (made,) = actions_of(plan_for(*crashes, wishes={"db": request}), MintGeneration)
+    (made,) = actions_of(plan_for(*crashes, operator_requests={"db": request}), MintGeneration)
     assert made.version == 3
     secrets = [secret_of(1), secret_of(2, labels=DONE), secret_of(3)]
     world = world_of(document(3), secrets, [API, WEB], [task_of(WEB, "db_v2"), *crashes])
@@ -124,6 +124,6 @@ def test_a_credential_is_replaced_that_a_service_was_deployed_with_and_fails_on(
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     tasks = [ended(60), ended(20), now()] if fails else [now()]
     request = OperatorRequest(do=RequestCommand.ROTATE, at=timestamp(NOW - 1), to=2)
-    world = leased_world(secrets, [API], tasks=tasks, wishes={"db": request})
+    world = leased_world(secrets, [API], tasks=tasks, operator_requests={"db": request})
     plan = plan_of(desired_of(secrets=[leased("api")]), world)
     assert bool(actions_of(plan, MintGeneration)) == fails

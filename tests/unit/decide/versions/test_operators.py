@@ -53,7 +53,7 @@ def plan(
 
 def pending(do: RequestCommand, **more: Any) -> dict[str, Any]:
     """Return the state config's part of a world with a pending request."""
-    return {"wishes": {"db": OperatorRequest(do=do, at="t", **more)}}
+    return {"operator_requests": {"db": OperatorRequest(do=do, at="t", **more)}}
 
 
 def actions(planned: Plan) -> list[Any]:
@@ -179,7 +179,7 @@ def test_impossible_request_is_refused_and_the_reason_stored(
     refused = OperatorRequest.read(note.put["vault-bridge.wish.db"])
     assert refused
     assert expected in refused.refused
-    after = plan({}, {}, {}, vault=vault, wishes={"db": refused})
+    after = plan({}, {}, {}, vault=vault, operator_requests={"db": refused})
     assert not [a for a in actions(after) if isinstance(a, NoteState)]
     assert Reason.WISH_REFUSED in {hold.reason for hold in after.holds}
 
@@ -263,7 +263,9 @@ def test_state_config_is_created_before_the_first_version() -> None:
 
 
 def test_forget_removes_unreferenced_versions_and_completes_when_none_is_left() -> None:
-    forget: dict[str, Any] = {"wishes": {"old": OperatorRequest(do=RequestCommand.FORGET, at="t")}}
+    forget: dict[str, Any] = {
+        "operator_requests": {"old": OperatorRequest(do=RequestCommand.FORGET, at="t")}
+    }
     secrets = [secret_of(n, name="old") for n in (1, 2)]
     service = service_of("api", "old_v2")
     desired = desired_of(secrets=[wanted("db")])
@@ -376,5 +378,7 @@ def test_a_command_of_a_newer_program_is_answered_once(do: RequestCommand) -> No
     text = f'{{"do": "{do}", "at": "t", "newer": 1}}'
     read = OperatorRequest.read(text)
     assert read
-    (note,) = (a for a in actions(plan({}, wishes={"db": read})) if isinstance(a, NoteState))
+    (note,) = (
+        a for a in actions(plan({}, operator_requests={"db": read})) if isinstance(a, NoteState)
+    )
     assert note.drop == {"vault-bridge.wish.db": text}

@@ -44,7 +44,7 @@ def scene(request, adopt_names=(), hand_made=("db.7",)):
     desired = desired_of()
     desired = replace(desired, secrets=(replace(desired.secrets[0], adopt_names=adopt_names),))
     return desired, world_of(
-        document(1), list(map(unmanaged_secret, hand_made)), (), wishes={"db": request}
+        document(1), list(map(unmanaged_secret, hand_made)), (), operator_requests={"db": request}
     )
 
 

@@ -107,7 +107,7 @@ def plan(
     )
     requests = {"db": request} if resync else {}
     service = service_of("api", references=(reference(on),))
-    world = world_of(vault or document(3), secrets, [service], wishes=requests, **more)
+    world = world_of(vault or document(3), secrets, [service], operator_requests=requests, **more)
     return plan_of(desired(content), world, memory)
 
 
@@ -282,7 +282,7 @@ def test_a_generation_is_rotated_instead() -> None:
     requests = {"db": OperatorRequest(do=RequestCommand.RESYNC, at="t", shape=JSON.shape)}
     service = service_of("api", "db_v1")
     desired = desired_of(secrets=[leased("api")])
-    planned = plan_of(desired, leased_world([secret], [service], wishes=requests))
+    planned = plan_of(desired, leased_world([secret], [service], operator_requests=requests))
     assert refusal(planned) == ROLE.not_remade
     (notice,) = planned.notices
     assert "vault-bridge rotate db" in next_step(planned.conditions[0], cause=notice.reason)

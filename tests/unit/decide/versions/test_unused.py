@@ -70,7 +70,7 @@ def test_former_version_is_not_unused_while_tasks_fail_on_the_newest() -> None:
         (60.0, {UNUSED: "t"}, [("db_v1", [RETIRED], [UNUSED])]),
         (6000.0, {}, [("db_v1", [UNUSED], [])]),
     ):
-        tasks = [task_of(API, "db_v2"), replace(crashed, seen=NOW - age)]
+        tasks = [task_of(API, "db_v2"), replace(crashed, state_at=NOW - age)]
         assert _noted(_plan(API, tasks=tasks, first=first)) == noted
 
 
@@ -243,7 +243,7 @@ def test_another_secret_of_the_path_may_need_the_value(
 def test_no_value_is_called_unused_while_services_fail_on_the_newest() -> None:
     """Withdrawing the mark takes a cycle; the condition does not wait for that."""
     crashed = task_of(API, "db_v2", number=2, state="failed", desired_state="shutdown")
-    failing = _plan(API, tasks=[replace(crashed, seen=NOW - 5)], first={UNUSED: "t"})
+    failing = _plan(API, tasks=[replace(crashed, state_at=NOW - 5)], first={UNUSED: "t"})
     assert failing.conditions[0].state == State.DEGRADED
     assert failing.conditions[0].unused == ()
 
@@ -272,7 +272,7 @@ def test_the_failure_of_another_secret_says_nothing_of_a_value(
     """Otherwise each such failure would delay the revocation of a leaked value by ten minutes."""
     key = KvPath("", "secret", "apps/key")
     service = service_of("api", "db_v2", "key_v1")
-    crashed = task_of(service, "db_v2", "key_v2", number=2, state="failed", seen=NOW - 5)
+    crashed = task_of(service, "db_v2", "key_v2", number=2, state="failed", state_at=NOW - 5)
     secrets = [
         secret_of(1, labels={**GOOD, UNUSED: "t"}),
         secret_of(2, labels=GOOD),
@@ -302,7 +302,7 @@ def test_failures_beside_another_secret(failures, age, other, is_unused) -> None
     secrets += [secret_of(number, name="key", path=key, labels=GOOD) for number in (1, 2)]
     running = task_of(service, "db_v2", "key_v2")
     failed = task_of(service, "db_v2", other, state="failed", desired_state="shutdown")
-    tasks = [running, *(replace(failed, id=f"t{n}", seen=NOW - age) for n in range(failures))]
+    tasks = [running, *(replace(failed, id=f"t{n}", state_at=NOW - age) for n in range(failures))]
     world = world_of({PATH: document(2), key: document(2)}, secrets, [service], tasks)
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api", path=key)])
     assert (("db_v1", [UNUSED], []) in _noted(plan_of(desired, world))) == is_unused
@@ -311,7 +311,7 @@ def test_failures_beside_another_secret(failures, age, other, is_unused) -> None
 def test_an_unproven_version_that_was_there_all_along_excuses_no_failure() -> None:
     key = KvPath("", "secret", "apps/key")
     service = service_of("api", "db_v2", "key_v1")
-    crashed = task_of(service, "db_v2", "key_v1", number=2, state="failed", seen=NOW - 5)
+    crashed = task_of(service, "db_v2", "key_v1", number=2, state="failed", state_at=NOW - 5)
     baked = {"vault-bridge.roll.id-api": '{"at": "t", "done": "t"}'}
     secrets = [
         secret_of(1, labels={**GOOD, UNUSED: "t"}),

@@ -115,7 +115,9 @@ def test_a_rollback_to_a_deleted_version_needs_an_operator_who_knew_it(known, is
         do=RequestCommand.ROLLBACK, at=AT, to=2, secret="db_v2", deletion=known
     )
     vault, services = _vault_with_a_deleted_second_version(), [service_of("api", "db_v3")]
-    plan = plan_of(desired_of("api"), world_of(vault, secrets, services, wishes={"db": request}))
+    plan = plan_of(
+        desired_of("api"), world_of(vault, secrets, services, operator_requests={"db": request})
+    )
     sets_aside = any(quarantine_label_name() in note.put for note in actions_of(plan, Annotate))
     assert sets_aside != is_refused
 

@@ -152,7 +152,9 @@ def test_the_rollback_target_is_neither_destroyed_nor_retired(first, how, target
 
 
 def test_a_blocked_rollout_returns_to_no_destroyed_version():
-    mark = BlockedRollout(reason=Reason.IMAGE_MISSING, why="no image", at=PATH_CREATED, back=True)
+    mark = BlockedRollout(
+        reason=Reason.IMAGE_MISSING, why="no image", at=PATH_CREATED, is_rollback=True
+    )
     blocked = open_roll("api") | {BLOCKED + "id-api": mark.write()}
     assert gets(plan(vault(2), GOOD, blocked, on="db_v2")) == ["db_v1"]
     assert gets(plan(vault(2, v1=DESTROYED), GOOD, blocked, on="db_v2")) == []
@@ -185,7 +187,9 @@ def test_an_operator_who_was_warned_may_roll_back_to_a_destroyed_version(warned)
     )
     request = OperatorRequest.read(request.write())
     first = GOOD | {UNUSED: PATH_CREATED, DELETION: "destroyed"}
-    planned = plan(vault(2, v1=DESTROYED), first, GOOD, on="db_v2", wishes={"db": request})
+    planned = plan(
+        vault(2, v1=DESTROYED), first, GOOD, on="db_v2", operator_requests={"db": request}
+    )
     (answer,) = actions_of(planned, NoteState)
     assert answer.reason == (Reason.WISHED if warned else Reason.WISH_REFUSED)
     assert written(planned, ALLOWED) == ({"db_v1": "destroyed"} if warned else {})
@@ -240,7 +244,7 @@ def test_retry_or_a_newer_version_ends_the_failure_of_a_removed_service():
         quarantine_label_name("id-canary"),
     )
     retry = {"db": OperatorRequest(do=RequestCommand.RETRY, at=PATH_CREATED)}
-    assert dropped(plan(vault(2), GOOD, failed, wishes=retry), label) == ["db_v2"]
+    assert dropped(plan(vault(2), GOOD, failed, operator_requests=retry), label) == ["db_v2"]
     newer = plan(vault(3), GOOD, failed, {})
     assert (gets(newer), dropped(newer, label)) == (["db_v3"], [])
     superseded = plan(vault(3), GOOD, failed | {UNUSED: PATH_CREATED}, GOOD, on="db_v3")

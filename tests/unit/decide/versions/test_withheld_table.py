@@ -31,7 +31,7 @@ def version(labels: dict[str, str] | None = None, **changes: Any) -> SecretVersi
 
 DELETED = version(deletion=Deletion.DELETED)
 DESTROYED = version(deletion=Deletion.DESTROYED)
-FAILED = version(asides={"other": Quarantine(QuarantineCause.FAILURE, AT, "it crashed")})
+FAILED = version(quarantines={"other": Quarantine(QuarantineCause.FAILURE, AT, "it crashed")})
 FAVOURABLE = VersionFacts(service_id="api", service_had_it=True, all_services_have_it=True)
 
 

@@ -14,7 +14,7 @@ from bridge.model.reasons import Reason, State
 def test_running_lease_is_the_newest_only_if_no_task_has_a_version(running, leased, expected):
     leases = {
         number: LeaseCondition(
-            version=number, lease_ends=None, custody_ends=None, hard_end=None, next=""
+            version=number, lease_expires_at=None, custody_expires_at=None, max_expiry=None, next=""
         )
         for number in leased
     }

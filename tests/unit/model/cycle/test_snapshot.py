@@ -39,7 +39,7 @@ PATHS: dict[Source, Document | Unreadable] = {
     KvPrefix("", "kv", ""): PathList(()),
     StaticRoles("", "db", ("a", "b")): StaticDocument({"a": StaticRole("x", 9.0, user="u")}),
 }
-LIFE = Life(started=1.0, ends=2.0, granted=1.0, renewed=True, failed="no", foreign=True)
+LIFE = Life(started=1.0, expires_at=2.0, granted=1.0, renewed=True, failed="no", foreign=True)
 VIEW = VaultView(
     as_of=20.0,
     paths=PATHS,
@@ -48,7 +48,7 @@ VIEW = VaultView(
         "one": GenerationView(19.0, LIFE, Gone()),
         "two": GenerationView(18.0, Unknown(Reason.FOREIGN_LEASE, "theirs", True), LIFE),
     },
-    asked=dict.fromkeys(PATHS, 15.0) | {next(iter(PATHS)): 12.0},
+    query_times=dict.fromkeys(PATHS, 15.0) | {next(iter(PATHS)): 12.0},
 )
 
 

@@ -95,8 +95,8 @@ def test_the_overlap_runs_from_the_first_rollout_until_the_version_is_good(label
             QuarantineCause.FAILURE,
             ("db_v1 -> db_v2", False),
         ),
-        ({"back": True}, QuarantineCause.FAILURE, ("db_v2 -> db_v3", True)),
-        ({"back": True}, QuarantineCause.OPERATOR, ("db_v3 -> db_v2", False)),
+        ({"is_rollback": True}, QuarantineCause.FAILURE, ("db_v2 -> db_v3", True)),
+        ({"is_rollback": True}, QuarantineCause.OPERATOR, ("db_v3 -> db_v2", False)),
     ],
 )
 def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expected):

@@ -40,7 +40,7 @@ def stored_by_earlier_release(raw, *, with_force=False):
 
 def hashes_of(raw):
     service = _parse_service(raw)
-    return service.template, service.frame, service.forced_template_hash
+    return service.template, service.template_hash, service.forced_template_hash
 
 
 @pytest.mark.parametrize("shown", [deepcopy, visible_service])
@@ -60,7 +60,7 @@ def test_a_stored_hash_matches_on_any_other_engine(before, after, shown):
     service = _parse_service(shown(printed_by(after)))
     released = _parse_service(shown(printed_by(after, {"Image": "api:2"})))
     for stored in (
-        _parse_service(printed_by(before)).frame,
+        _parse_service(printed_by(before)).template_hash,
         stored_by_earlier_release(printed_by(before)),
         stored_by_earlier_release(printed_by(before), with_force=True),
     ):
@@ -90,6 +90,6 @@ def test_unset_fields_of_a_later_engine_are_no_change():
 )
 def test_a_value_that_differs_from_the_default_is_a_change(one, other):
     first, second = (_parse_service(printed_by(29, **fields)) for fields in (one, other))
-    assert not first.matches_template_hash(second.frame)
-    assert not second.matches_template_hash(first.frame)
+    assert not first.matches_template_hash(second.template_hash)
+    assert not second.matches_template_hash(first.template_hash)
     assert first.template != second.template

@@ -37,10 +37,10 @@ def slot(*lives, service=API, up_for=1.0, on="db_v2", number=1):
     """Return ended tasks and a running one. A life is in seconds, or a pair with a final state."""
     started = NOW - up_for
     at = started - service.restart_delay
-    tasks = [task_of(API, "db_v2", number=number * 100, slot=number, created=at, seen=started)]
+    tasks = [task_of(API, "db_v2", number=number * 100, slot=number, created=at, state_at=started)]
     for count, life in enumerate(reversed(lives), 1):
         seconds, state = life if isinstance(life, tuple) else (life, "complete")
-        times = {"created": at - seconds - service.restart_delay, "written": at, "seen": at}
+        times = {"created": at - seconds - service.restart_delay, "written": at, "state_at": at}
         ended = {"state": state, "desired_state": "shutdown", "slot": number, **times}
         tasks.append(task_of(API, on, number=number * 100 + count, **ended))
         at = times["created"]
@@ -83,7 +83,7 @@ def test_exits_with_0(tasks, kind):
         pytest.param({}, True, True, id="never rolled"),
         pytest.param(record(run=9.0), True, True, id="rolled as a worker"),
         pytest.param(record(), False, True, id="rolled as a server"),
-        pytest.param(record(is_open=True, back=True), False, True, id="rolled back to"),
+        pytest.param(record(is_open=True, is_rollback=True), False, True, id="rolled back to"),
         pytest.param(record(is_open=True), False, False, id="on trial"),
         pytest.param(SET_ASIDE, False, False, id="set aside"),
     ],
@@ -133,7 +133,7 @@ def test_only_a_task_that_stays_up_settles_it():
     [
         (record(is_open=True), (20,), SERVER),
         (record(), (20,), JOB),
-        (record(is_open=True, back=True), (20,), JOB),
+        (record(is_open=True, is_rollback=True), (20,), JOB),
         (record(is_open=True, untried=True), (20,), JOB),
         (record(is_open=True, unhealthy=True), (20,), JOB),
         (record(is_open=True), ((5, "failed"), 20), JOB),

@@ -22,7 +22,7 @@ def task(name, created, ended=None, *, code=255, secret="v2", **fields):
         node="n1",
         slot=1,
         created=created,
-        seen=seen,
+        state_at=seen,
         written=seen,
     )
     if ended is None:
@@ -58,7 +58,7 @@ CASES = {
     "replaced by an update": ([task("lost", 1000, 1100), task("next", 1020, secret="v3")], set()),
     "a long-running task fell with it": ([BRIDGE, LOST, NEXT], {"lost"}),
     "that task crashed at another time": (
-        [replace(BRIDGE, seen=1005, written=1005), LOST, NEXT],
+        [replace(BRIDGE, state_at=1005, written=1005), LOST, NEXT],
         set(),
     ),
     "the task that it replaces fell with it": ([STOPPING, LOST, NEXT], {"lost"}),
@@ -76,7 +76,9 @@ CASES = {
 def test_the_signs_of_a_reboot(case, skew):
     """A wrong clock on the node may hide a reboot, but a plain crash stays one."""
     tasks, expected = CASES[case]
-    found = task_ids_lost_in_reboot([replace(each, seen=each.seen + skew) for each in tasks])
+    found = task_ids_lost_in_reboot(
+        [replace(each, state_at=each.state_at + skew) for each in tasks]
+    )
     if not skew:
         assert found == expected
     elif case != "connected long after it":

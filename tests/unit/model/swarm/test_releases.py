@@ -29,7 +29,12 @@ def test_histories(update, tasks, has_failed):
     history = [task_of(api, "db_v1", slot=1, created=NOW - 3600, release="former")]
     for number, (state, age) in enumerate(tasks, 2):
         desired = "shutdown" if state in ("failed", "shutdown") else "running"
-        fields = {"state": state, "desired_state": desired, "created": NOW - age, "seen": NOW - age}
+        fields = {
+            "state": state,
+            "desired_state": desired,
+            "created": NOW - age,
+            "state_at": NOW - age,
+        }
         history.append(task_of(api, "db_v1", number=number, slot=2, release="new", **fields))
     swarm = world_of(document(1), [secret_of(1)], [api], history).swarm
     assert (failed_release(api, swarm, NOW) is not None) == has_failed

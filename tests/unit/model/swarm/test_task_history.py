@@ -20,7 +20,7 @@ NO_IMAGE = {"state": "rejected", "error": "No such image: shop"}
 
 
 def ended(ago, **how):
-    times = {"created": NOW - ago - 5, "seen": NOW - ago, "written": NOW - ago}
+    times = {"created": NOW - ago - 5, "state_at": NOW - ago, "written": NOW - ago}
     fields = {"slot": 1, "desired_state": "shutdown", **times, **how}
     return task_of(API, "db_v2", number=int(ago), **fields)
 
@@ -57,9 +57,9 @@ SERVER, WORKER, _, UNKNOWN = ServiceKind
 STOPS = [ended(20, state="complete"), ended(10, state="complete")]
 AFTER_AN_HOUR = [ended(20, state="complete", created=NOW - 3600), STOPS[1]]
 REWRITTEN = [
-    ended(1700, **CRASH, seen=NOW - 6),
-    ended(1690, **CRASH, seen=NOW - 6),
-    ended(1680, state="shutdown", seen=NOW - 6),
+    ended(1700, **CRASH, state_at=NOW - 6),
+    ended(1690, **CRASH, state_at=NOW - 6),
+    ended(1680, state="shutdown", state_at=NOW - 6),
 ]
 HISTORIES = {
     # kind, ended tasks: whether to report, to delay success, and to blame
@@ -160,7 +160,7 @@ def test_a_run_does_not_include_the_wait_for_the_task_that_it_replaces():
 def test_a_task_that_outlived_a_failed_update_keeps_the_time_of_its_crash(spec):
     old = ended(10, **CRASH, created=NOW - 3600)
     beside = replace(ended(1800, **CRASH), **spec)
-    assert with_finish_times_corrected([old, beside, running(9)])[0].seen == NOW - 10
+    assert with_finish_times_corrected([old, beside, running(9)])[0].state_at == NOW - 10
 
 
 def test_a_run_of_an_update_counts_although_the_old_task_has_outlived_it():
@@ -172,7 +172,8 @@ def test_a_run_of_an_update_counts_although_the_old_task_has_outlived_it():
 
 def test_a_replaced_task_ends_after_its_successor_was_created():
     assert (
-        with_finish_times_corrected([ended(10, state="shutdown"), running(12)])[0].seen == NOW - 10
+        with_finish_times_corrected([ended(10, state="shutdown"), running(12)])[0].state_at
+        == NOW - 10
     )
 
 

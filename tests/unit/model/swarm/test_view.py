@@ -32,7 +32,7 @@ def view_of(*unread: UnparsedObject, unclear: frozenset[str] = frozenset()) -> S
 def test_labels_of_a_removed_service_are_ignored() -> None:
     (version,) = view_of().versions
     assert version.records == {}
-    assert version.asides.keys() == {"id-api"}
+    assert version.quarantines.keys() == {"id-api"}
 
 
 def test_view_repr_contains_no_lease_id_or_accessor() -> None:
@@ -57,4 +57,4 @@ def test_view_repr_contains_no_lease_id_or_accessor() -> None:
 def test_unreadable_service_is_not_treated_as_removed(view: SwarmView) -> None:
     (version,) = view.versions
     assert version.records.keys() == {"id-gone"}
-    assert version.asides.keys() == {"id-api", "id-gone"}
+    assert version.quarantines.keys() == {"id-api", "id-gone"}

@@ -44,7 +44,7 @@ def _source_type(module: str, key: str) -> type[Source]:
     names = {
         "__module__": module,
         "__slots__": (),
-        "place": property(lambda _: key),
+        "vault_path": property(lambda _: key),
         "label": property(lambda _: {key: "x"}),
         "from_label": classmethod(from_label),
     }
@@ -63,7 +63,7 @@ def test_source_label_matches_exactly_one_kind(source: Source) -> None:
     keys = [
         kind.key
         for kind in KINDS
-        if kind.noun.from_label(source.namespace, source.mount, source.label) is not None
+        if kind.source_type.from_label(source.namespace, source.mount, source.label) is not None
     ]
     assert keys == [kind_of(source).key]
 

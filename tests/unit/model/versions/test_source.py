@@ -29,7 +29,7 @@ class KvPath(Source):
     room: str
 
     @property
-    def place(self) -> str:
+    def vault_path(self) -> str:
         return self.room
 
     @property

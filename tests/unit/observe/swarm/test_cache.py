@@ -53,7 +53,7 @@ class _Scene:
     def deliver_events(self) -> None:
         """Deliver all events so far to the cache."""
         for event in self.swarm.take_events():
-            self.watch.cache.heard(event)
+            self.watch.cache.on_event(event)
 
     def read(self, *, deliver: bool = True) -> SwarmView:
         """Clear the recorded requests, then read the swarm."""
@@ -176,7 +176,7 @@ def test_events_during_a_read_count_for_the_next_one(scene: _Scene) -> None:
     scene.deliver_events()
     scene.swarm.tasks = tasks  # type: ignore[method-assign]
     view = scene.read(deliver=False)
-    assert view.service_by_id[scene.api].torn
+    assert view.service_by_id[scene.api].is_inconsistent
     assert added[0] not in view.secret_by_id
     view = scene.read(deliver=False)
     assert _same(view, scene.truth())
@@ -188,8 +188,8 @@ def test_events_during_a_read_count_for_the_next_one(scene: _Scene) -> None:
     [
         lambda s: s.watch.cache.closed(),
         lambda s: s.watch.cache.opened(),
-        lambda s: s.watch.cache.heard({"Type": "plugin"}),
-        lambda s: s.watch.cache.heard(cast("Any", ["no event"])),
+        lambda s: s.watch.cache.on_event({"Type": "plugin"}),
+        lambda s: s.watch.cache.on_event(cast("Any", ["no event"])),
         lambda s: s.watch.cache.invalidate_all(),
         lambda s: s.swarm.node_down("n1"),
         lambda s: s.swarm.remove_service(s.web),
@@ -244,10 +244,10 @@ def test_object_older_than_before_forces_a_full_read(
         monkeypatch.setattr(scene.swarm, "secret", lambda one: secret(one) | old)
     object_id = scene.api if kind == "service" else scene.secret
     event = {"Type": kind, "Action": "update", "Actor": {"ID": object_id}}
-    scene.watch.cache.heard(event)
+    scene.watch.cache.on_event(event)
     scene.read()
     assert scene.watch.is_whole
-    scene.watch.cache.heard(event)
+    scene.watch.cache.on_event(event)
     scene.read()
     assert scene.watch.is_whole is (kind == "secret")  # the full read accepted the older index
 
@@ -326,7 +326,7 @@ def test_standby_does_not_accumulate_events(scene: _Scene) -> None:
     """A standby may not read the swarm for weeks."""
     for number in range(10_000):
         event = {"Type": "secret", "Action": "create", "Actor": {"ID": f"s{number}"}}
-        scene.watch.cache.heard(event)
+        scene.watch.cache.on_event(event)
     outdated = scene.watch.cache._outdated  # noqa: SLF001
     assert len(outdated.secrets) <= MAX_SECRETS_READ_BY_ID
     scene.read()

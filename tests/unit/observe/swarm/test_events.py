@@ -94,7 +94,7 @@ class _Follower:
     def closed(self) -> None:
         self.calls.append("closed")
 
-    def heard(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         self.calls.append(event)
 
 

@@ -52,7 +52,7 @@ def test_lease_expiry_is_unaffected_by_setting_the_clock(by: float) -> None:
     lookups.shift_times(by)
     lease = lookups.views[secret.id].lease
     assert isinstance(lease, Life)
-    assert lease.ends == NOW + 60 + by
+    assert lease.expires_at == NOW + 60 + by
     lookups.look_up_missing(swarm, vault_view, lambda: NOW + by + 59)
     assert len(queried) == 2  # the lease and its custody, once
     lookups.look_up_missing(swarm, vault_view, lambda: NOW + by + 61)
@@ -76,7 +76,7 @@ def test_lease_expiry_stays_known_while_vault_is_sealed() -> None:
     sealed_view = replace(sealed_view, generations=lookups.views)
     desired = Desired(instance="default", secrets=(leased("api"),))
     (condition,) = plan_of(desired, replace(world, vault=sealed_view)).conditions
-    assert [lease.lease_ends for lease in condition.leases] == [NOW + 60]
+    assert [lease.lease_expires_at for lease in condition.leases] == [NOW + 60]
 
 
 def test_oldest_leases_are_looked_up_again_within_the_budget() -> None:
@@ -133,7 +133,7 @@ def test_a_task_that_fails_in_a_rollout_prompts_one_lookup_of_its_leases(in_roll
     record = {ROLL + "id-api": RollRecord(before=(), index=10, at="t").write()}
     secrets = [generation_secret(1), secret_of(2, name="key", labels=record if in_rollout else {})]
     service = service_of("api", "db_v1", "key_v2")
-    failed = task_of(service, "db_v1", "key_v2", state="failed", seen=NOW + 5)
+    failed = task_of(service, "db_v1", "key_v2", state="failed", state_at=NOW + 5)
     world = leased_world(secrets, [service], tasks=[failed])
     for now in (NOW, NOW + 1, NOW + 6, NOW + 7):
         lookups.look_up_missing(world.swarm, world.vault, partial(float, now))

@@ -65,8 +65,8 @@ class _Vault:
     def is_up(self) -> bool:
         return self.error is None
 
-    def metadata(self, path: KvPath, *, patient: bool = True) -> dict[str, Any]:
-        del patient
+    def metadata(self, path: KvPath, *, with_retries: bool = True) -> dict[str, Any]:
+        del with_retries
         self.asked.put(path.path)
         if self.is_urgent:
             self.urgent.append(path)

@@ -48,7 +48,7 @@ def _bridge_state(world: World = WORLD, *holds: Hold) -> BridgeState:
         vitals=HeartbeatRecord(at=0.0, cycles=1),
         age=1.0,
         report=report,
-        seen=report,
+        last_report=report,
     )
 
 
@@ -69,7 +69,7 @@ def test_a_bridge_that_rotates_is_ready() -> None:
 
 
 def test_a_bridge_that_lost_the_lease_to_nobody_yet_does_not_lead() -> None:
-    bridge_state = replace(_bridge_state(), report=CycleReport(at=NOW, took=0.1), seen=None)
+    bridge_state = replace(_bridge_state(), report=CycleReport(at=NOW, took=0.1), last_report=None)
     assert _readiness(bridge_state)["role"] == "stands by"
     assert json.loads(status(bridge_state).body)["message"] == "this bridge stands by"
 
@@ -107,7 +107,7 @@ def test_a_version_without_the_field_makes_a_bridge_unready() -> None:
 def test_bridge_held_by_unwritable_evidence_is_not_ready() -> None:
     services = [service_of("api", "db_v1")]
     for holds in (True, False):
-        head = AuditHead(seq=1, trouble="no space", holds=holds)
+        head = AuditHead(seq=1, error="no space", holds=holds)
         world = world_of(document(1), [secret_of(1)], services, audit=head)
         reasons = ["all secrets: no space (AuditUnwritable)"] if holds else []
         assert _readiness(_bridge_state(world))["reasons"] == reasons

@@ -74,7 +74,7 @@ class Bridge:
             vitals=HeartbeatRecord(at=boot_clock(), cycles=1),
             age=0.0,
             report=None,
-            seen=None,
+            last_report=None,
         )
 
     def cycle(self, desired: Desired, world: World, *outcomes: Outcome, after: float = 0.0) -> None:
@@ -86,10 +86,12 @@ class Bridge:
             plan=plan_of(desired, world, now=now),
             outcomes=outcomes,
             holder=ME,
-            credential_ends=NOW + 86400,
+            login_expires_at=NOW + 86400,
         )
         self.metrics.observe(report)
-        self.known = replace(self.known, now=now, desired=desired, report=report, seen=report)
+        self.known = replace(
+            self.known, now=now, desired=desired, report=report, last_report=report
+        )
 
     def text(self) -> str:
         return self.metrics.page(self.known).body.decode()
@@ -147,7 +149,7 @@ def test_evidence_that_waits_for_its_file_is_shown(bridge: Bridge) -> None:
     bridge.cycle(desired, world_of(document(1), [secret_of(1)], [API]))
     assert "vault_bridge_audit" not in bridge.text()  # none is kept
     for error, writable in (("no space", 0), ("", 1)):
-        head = AuditHead(seq=7, trouble=error)
+        head = AuditHead(seq=7, error=error)
         bridge.cycle(desired, world_of(document(1), [secret_of(1)], [API], audit=head))
         samples = bridge.scrape()
         assert samples["vault_bridge_audit_writable"] == {(): writable}
@@ -299,7 +301,7 @@ def test_a_bridge_that_stands_by_does_not_double_the_leaders_series(bridge: Brid
     assert 'secret="db"' in bridge.text()
     report = CycleReport(at=NOW, took=0.1, leader="other")
     bridge.metrics.observe(report)
-    bridge.known = replace(bridge.known, report=report, seen=None)
+    bridge.known = replace(bridge.known, report=report, last_report=None)
     text = bridge.text()
     assert 'secret="db"' not in text
     assert "vault_bridge_vault_up" not in text
@@ -308,7 +310,7 @@ def test_a_bridge_that_stands_by_does_not_double_the_leaders_series(bridge: Brid
 
 def test_a_leader_whose_cycles_fail_is_silent_once_another_may_lead(bridge: Bridge) -> None:
     bridge.cycle(desired_of("api"), world_of(document(1), [secret_of(1)], [API]))
-    report = CycleReport(at=NOW + 5, took=0.1, trouble="the swarm is away")
+    report = CycleReport(at=NOW + 5, took=0.1, error="the swarm is away")
     bridge.metrics.observe(report)
     bridge.known = replace(bridge.known, report=report, now=NOW + 5)
     assert 'secret="db"' in bridge.text()
@@ -374,5 +376,5 @@ def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge
         ),
     )
     bridge.metrics.observe(report)
-    bridge.known = replace(bridge.known, report=report, seen=report)
+    bridge.known = replace(bridge.known, report=report, last_report=report)
     assert bridge.scrape()[name] == {("db",): 1}

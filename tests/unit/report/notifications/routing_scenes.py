@@ -92,7 +92,7 @@ class Watched:
             at=NOW + seconds,
             took=0.1,
             leader=leader,
-            trouble=trouble,
+            error=trouble,
             world=world if plan else None,
             plan=plan,
             outcomes=tuple(outcomes),

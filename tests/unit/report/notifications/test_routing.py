@@ -70,13 +70,17 @@ def test_fifty_secrets_that_a_sealed_vault_holds_are_one_message() -> None:
     assert watched.after(5402, FINE) == []
 
 
-NOT_KNOWN: dict[str, Any] = {"custody_ends": None, "hard_end": None, "next": "it is looked up"}
+NOT_KNOWN: dict[str, Any] = {
+    "custody_expires_at": None,
+    "max_expiry": None,
+    "next": "it is looked up",
+}
 
 
 def test_outage_message_names_the_lease_that_expires_first() -> None:
     watched = Watched()
     leases = [
-        condition(name, leases=(LeaseCondition(version=2, lease_ends=expires, **NOT_KNOWN),))
+        condition(name, leases=(LeaseCondition(version=2, lease_expires_at=expires, **NOT_KNOWN),))
         for name, expires in (("late", 7200.0), ("soon", 3600.0))
     ]
     plan = replace(held(Reason.VAULT_UNREACHABLE, "late", "soon"), conditions=tuple(leases))

@@ -77,10 +77,10 @@ def figures(view: PageView) -> list[int]:
 
 def conditions(bridge_state: BridgeState, *replacements: Condition) -> BridgeState:
     """Return the bridge's state with these conditions in its plan."""
-    assert bridge_state.seen
-    assert bridge_state.seen.plan
-    plan = replace(bridge_state.seen.plan, conditions=replacements)
-    return replace(bridge_state, seen=replace(bridge_state.seen, plan=plan))
+    assert bridge_state.last_report
+    assert bridge_state.last_report.plan
+    plan = replace(bridge_state.last_report.plan, conditions=replacements)
+    return replace(bridge_state, last_report=replace(bridge_state.last_report, plan=plan))
 
 
 def condition(name: str = "db", **changes: Any) -> Condition:
@@ -154,12 +154,14 @@ def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
 
 def test_unread_vault_is_not_shown_as_unreachable() -> None:
     bridge_state = page_scenes.fine().bridge_state()
-    assert bridge_state.seen
-    assert bridge_state.seen.world
-    vault = bridge_state.seen.world.vault
+    assert bridge_state.last_report
+    assert bridge_state.last_report.world
+    vault = bridge_state.last_report.world.vault
     vault = replace(vault, as_of=3.0, paths=dict.fromkeys(vault.paths, NOT_READ_YET))
-    world = replace(bridge_state.seen.world, vault=vault)
-    view = view_of(replace(bridge_state, seen=replace(bridge_state.seen, world=world)))
+    world = replace(bridge_state.last_report.world, vault=vault)
+    view = view_of(
+        replace(bridge_state, last_report=replace(bridge_state.last_report, world=world))
+    )
     assert (view.tone, view.headline) == (Severity.MOVES, "The first look at Vault is under way.")
     assert not view.banners
     assert StatusLine("Vault", "is asked for the first time") in view.facts
@@ -189,9 +191,9 @@ def test_problems_of_the_whole_bridge_are_banners() -> None:
     scene = page_scenes.fine()
     scene.pauses[""] = Pause(timestamp(NOW - DAY), "migration, see CHG-4711")
     bridge_state = scene.bridge_state(refused=("bridge.yaml:3 poll: unknown key",))
-    assert bridge_state.seen
+    assert bridge_state.last_report
     bridge_state = replace(
-        bridge_state, seen=replace(bridge_state.seen, credential_ends=NOW + 2 * DAY)
+        bridge_state, last_report=replace(bridge_state.last_report, login_expires_at=NOW + 2 * DAY)
     )
     banners = {banner.title: banner.text for banner in view_of(bridge_state).banners}
     assert "unknown key" in banners["The new configuration is invalid"]
@@ -313,7 +315,7 @@ def test_details_show_remedy_writer_and_marks() -> None:
     assert row.details
     assert "`vault-bridge retry report_db_password`" in row.details.remedy
     newest = row.details.rotations[0]
-    assert (newest.version, newest.by, newest.aside) == (5, WRITER, True)
+    assert (newest.version, newest.by, newest.is_quarantined) == (5, WRITER, True)
     assert re.fullmatch(r"report_db_password@5-[a-z2-7]{4}", newest.id)
     (mark,) = row.details.marks
     assert mark.what == "v5 on report_worker set aside: it failed"
@@ -383,7 +385,7 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     )
     kept = _version(path, 1, NOW - 900, page_scenes.PATH_CREATED)
     (newest, _) = _rotations(failed, kept)
-    assert newest.aside
+    assert newest.is_quarantined
     assert newest.both == TimeSpan(NOW - 290, NOW - 180)
     # Another service has converged on it, and keeps it.
     assert rotations_of((failed, kept), {}, {failed.id})[0].both == TimeSpan(NOW - 290, None)
@@ -442,12 +444,12 @@ def test_page_of_a_thousand_secrets_stays_small() -> None:
 
 def test_outside_text_is_escaped() -> None:
     bridge_state = page_scenes.failed().bridge_state()
-    assert bridge_state.seen
-    assert bridge_state.seen.plan
-    first = bridge_state.seen.plan.conditions[0]
+    assert bridge_state.last_report
+    assert bridge_state.last_report.plan
+    first = bridge_state.last_report.plan.conditions[0]
     service = replace(first.services[0], name=EVIL, message=EVIL, state=State.HELD)
     bad = replace(first, name=EVIL, message=EVIL, state=State.HELD, services=(service,))
-    bridge_state = conditions(bridge_state, bad, *bridge_state.seen.plan.conditions[1:])
+    bridge_state = conditions(bridge_state, bad, *bridge_state.last_report.plan.conditions[1:])
     vitals = replace(bridge_state.vitals, trouble=EVIL)
     bridge_state = replace(
         bridge_state, vitals=vitals, refused=(EVIL,), query=f"q={EVIL}&open={EVIL}"
@@ -543,8 +545,8 @@ def test_a_current_secret_without_a_service_shows_no_rollout():
 
 def test_a_tree_is_not_counted_as_a_secret_during_a_seal():
     state = page_scenes.sealed().bridge_state()
-    content, secret = state.desired.secrets[0].content, state.seen.plan.conditions[0]
-    tree = Tree(place=KvPrefix("", "kv", "apps"), name="app_{path}", content=content)
+    content, secret = state.desired.secrets[0].content, state.last_report.plan.conditions[0]
+    tree = Tree(folder=KvPrefix("", "kv", "apps"), name="app_{path}", content=content)
     state = replace(state, desired=replace(state.desired, trees=(tree,)))
     of_tree = replace(secret, name=tree.name)
     assert view_of(conditions(state, secret, of_tree)).total == 1

@@ -39,7 +39,7 @@ def test_the_json_status_has_the_aliases_of_each_secret() -> None:
 
 
 def test_the_status_of_one_secret_lists_its_aliases() -> None:
-    report, output = _bridge_state().seen, StringIO()
+    report, output = _bridge_state().last_report, StringIO()
     assert report
     assert report.plan
     assert report.world

@@ -34,7 +34,7 @@ def test_all_pending_requests_are_listed() -> None:
         at=AT,
         then=(OperatorRequest(do=RequestCommand.ROTATE, at=AT, to=2, why="it leaked"),),
     )
-    swarm = world_of(document(1), wishes={"db": request}).swarm
+    swarm = world_of(document(1), operator_requests={"db": request}).swarm
     assert [str(mark) for mark in stored_notes_of("db", (), swarm)] == [
         f"Operator: retry ({AT})",
         f"Operator: rotate ({AT}): it leaked",
@@ -51,7 +51,7 @@ def test_each_mark_names_operator_request_and_reason() -> None:
         [secret_of(1, labels=resumed), secret_of(2, labels=failed)],
         [service_of("api", "db_v1")],
         pauses={"db": Pause(AT, "freeze", "alice@desk")},
-        wishes={
+        operator_requests={
             "db": OperatorRequest(
                 do=RequestCommand.ROLLBACK, at=AT, to=1, by="bob@desk", refused="it is gone"
             )

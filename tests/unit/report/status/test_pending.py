@@ -195,7 +195,7 @@ def test_a_failure_keeps_its_reason_while_a_request_is_pending():
 @pytest.mark.parametrize("labels", [{}, rolled("api", untried=True)], ids=["deploy", "scale-up"])
 def test_the_first_tasks_of_a_deploy_or_a_scale_up_need_no_bridge(labels: dict[str, str]) -> None:
     service = service_of("api", "db_v1")
-    tasks = [task_of(service, "db_v1", seen=NOW - 1)]
+    tasks = [task_of(service, "db_v1", state_at=NOW - 1)]
     world = world_of(document(1), [secret_of(1, labels=labels)], [service], tasks)
     plan = plan_of(desired_of("api"), world)
     assert plan.conditions[0].reason == Reason.BAKING

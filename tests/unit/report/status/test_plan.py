@@ -66,7 +66,7 @@ def test_piped_plan_has_one_line_for_each_change() -> None:
 
 
 def test_requester_is_named_unless_it_is_the_configuration() -> None:
-    world = world_of(document(1), [], [service_of("api", asks={"key": ""})])
+    world = world_of(document(1), [], [service_of("api", secret_requests={"key": ""})])
     secrets = [wanted("db", "api"), wanted("key")]
     desired = replace(desired_of(secrets=secrets), discovery=(Grant("api"),))
     plan = plan_of(desired, world)

@@ -173,7 +173,7 @@ def test_leader_line_reflects_the_heartbeat(
     """If the leader has just exited, another bridge may take over and renew the leases."""
     heartbeat = timestamp(NOW - age)
     holder = LeaderLeaseHolder(
-        id="1", host="m1", process="", configuration="", at=heartbeat, ended=ended
+        id="1", host="m1", process="", configuration="", at=heartbeat, has_exited=ended
     )
     out = io.StringIO()
     print_leader(holder, Console(file=out, width=999), NOW, leased=True)

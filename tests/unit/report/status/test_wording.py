@@ -83,9 +83,9 @@ def test_an_unhealthy_service_is_not_shown_as_synced():
 def test_a_line_names_one_expiry_and_that_is_the_earliest():
     lease = LeaseCondition(
         version=1,
-        lease_ends=NOW + 1800,
-        custody_ends=NOW + 600,
-        hard_end=NOW + 9 * 3600,
+        lease_expires_at=NOW + 1800,
+        custody_expires_at=NOW + 600,
+        max_expiry=NOW + 9 * 3600,
         next="a new credential is issued",
         next_at=NOW + 6 * 3600,
         because=f"it expires at {timestamp(NOW + 9 * 3600)}",
@@ -103,9 +103,9 @@ def test_a_line_names_one_expiry_and_that_is_the_earliest():
 def test_a_retired_lease_asks_for_no_renewal():
     lease = LeaseCondition(
         version=1,
-        lease_ends=NOW + 11,
-        custody_ends=NOW + 600,
-        hard_end=NOW + 3600,
+        lease_expires_at=NOW + 11,
+        custody_expires_at=NOW + 600,
+        max_expiry=NOW + 3600,
         next="its credential expires",
         next_at=NOW + 11,
         retiring=True,

@@ -30,7 +30,7 @@ def record(*, done: bool = False, back: bool = False, before: str = "db_v1") -> 
     """Return the label of a roll of ``api`` that was begun 70 s ago."""
     references = () if back else (reference(before).write(),)
     at, finished = timestamp(NOW - 70), timestamp(NOW) if done else ""
-    roll = RollRecord(before=references, index=9, at=at, done=finished, back=back)
+    roll = RollRecord(before=references, index=9, at=at, done=finished, is_rollback=back)
     return {f"{ROLL}id-api": roll.write()}
 
 

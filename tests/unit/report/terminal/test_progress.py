@@ -39,7 +39,7 @@ def test_roll_is_followed_from_start_to_finish() -> None:
     before = updated_progress(
         LiveProgress(), cycle((OLD,), [service_of("api", "db_v1")]), "default"
     )
-    assert (before.rolls, before.ended) == ({}, ())
+    assert (before.rolls, before.finished) == ({}, ())
     progress = updated_progress(before, rolling(leader="vm2"), "default")
     assert lines(progress) == ["~ api       1/2 new, 1 old, 1 failed  1m10s  db_v1 -> v2"]
     assert progress.leader == "vm2"  # the roll is shown whoever leads
@@ -47,12 +47,12 @@ def test_roll_is_followed_from_start_to_finish() -> None:
     api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
     done = secret_of(2, labels={**record(done=True), GOOD: timestamp(NOW)})
     after = updated_progress(progress, cycle((OLD, done), [api]), "default")
-    (roll,) = after.ended
+    (roll,) = after.finished
     assert (after.rolls, lines(after)) == ({}, [""])
     text = " ".join(roll_line(roll, NOW, 5).plain.split())
     assert text == "✓ api 2/2 new, 1 failed 1m10s db_v1 -> v2"
     # reported only once
-    assert updated_progress(after, cycle((OLD, done), [api]), "default").ended == ()
+    assert updated_progress(after, cycle((OLD, done), [api]), "default").finished == ()
 
 
 def test_retry_does_not_count_earlier_failed_tasks() -> None:
@@ -60,7 +60,7 @@ def test_retry_does_not_count_earlier_failed_tasks() -> None:
     api = service_of("api", "db_v2", **UPDATING)
     roll = RollRecord(before=(), index=9, at=timestamp(NOW - 70), started=NOW - 90)
     tasks = [
-        task_of(api, "db_v2", number=n, state="failed", seen=NOW - ago)
+        task_of(api, "db_v2", number=n, state="failed", state_at=NOW - ago)
         for n, ago in ((1, 100), (2, 60))
     ]
     retried = secret_of(2, labels={f"{ROLL}id-api": roll.write()})
@@ -77,11 +77,11 @@ def test_failed_roll_and_its_rollback_are_one_line() -> None:
     (line,) = lines(progress)
     assert line.startswith("x api")
     assert line.endswith("db_v1 -> v2 (failed, is rolled back)")
-    assert progress.ended == ()
+    assert progress.finished == ()
     api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     restored = secret_of(1, labels={**record(done=True), GOOD: timestamp(NOW)})
-    (roll,) = updated_progress(progress, cycle((restored, failed), [api]), "default").ended
-    assert (roll.well, roll.note) == (False, "rolled back")
+    (roll,) = updated_progress(progress, cycle((restored, failed), [api]), "default").finished
+    assert (roll.succeeded, roll.note) == (False, "rolled back")
     # A bridge that was started in between shows the same line.
     assert lines(updated_progress(LiveProgress(), rolling_back, "default")) == [line]
 
@@ -122,7 +122,8 @@ def test_failure_on_an_operators_rollback_target_is_no_success() -> None:
     secrets = (secret_of(1, labels=record(done=True)), *secrets[1:])
     api = service_of("api", "db_v1", update=UpdateState.COMPLETED)
     assert [
-        roll.well for roll in updated_progress(progress, cycle(secrets, [api]), "default").ended
+        roll.succeeded
+        for roll in updated_progress(progress, cycle(secrets, [api]), "default").finished
     ] == [False]
 
 
@@ -157,7 +158,7 @@ def test_interrupted_command_says_how_the_work_continues() -> None:
 def test_failed_cycle_keeps_the_previous_progress() -> None:
     progress = updated_progress(LiveProgress(), rolling(), "default")
     progress = updated_progress(
-        progress, CycleReport(at=NOW, took=0.1, trouble="no answer"), "default"
+        progress, CycleReport(at=NOW, took=0.1, error="no answer"), "default"
     )
     assert [line[:5] for line in lines(progress)] == ["~ api", "… no "]
 
@@ -191,7 +192,11 @@ def test_pending_revocation_is_shown_by_name() -> None:
     assert report.plan
     leases = tuple(
         LeaseCondition(
-            version=version, lease_ends=None, custody_ends=None, hard_end=None, next=text
+            version=version,
+            lease_expires_at=None,
+            custody_expires_at=None,
+            max_expiry=None,
+            next=text,
         )
         for version, text in ((1, "it is being revoked"), (2, "its lease is renewed"))
     )

@@ -110,7 +110,7 @@ def first_deleted_at(at):
     return replace(document(2), versions={**versions, 1: replace(versions[1], deletion_time=at)})
 
 
-ENDED = {"state": "failed", "desired_state": "shutdown", "seen": NOW - 5}
+ENDED = {"state": "failed", "desired_state": "shutdown", "state_at": NOW - 5}
 LOST = {"lost": True, "desired_state": "shutdown", "node": "n1"}
 CHANGES = {
     "nothing": lambda world: world,
@@ -150,7 +150,7 @@ CHANGES = {
     "a task is not understood": swarm_with(unread=(UnparsedObject("task", "t", ""),)),
     "a file stands in": swarm_with(standing_in_files=frozenset({"id-db_v1"})),
     "a rollback is requested": swarm_with(
-        wishes={"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED)}
+        operator_requests={"db": OperatorRequest(do=RequestCommand.ROLLBACK, at=PATH_CREATED)}
     ),
     "all are paused": swarm_with(pauses={"": Pause(PATH_CREATED)}),
 }

@@ -138,9 +138,9 @@ def test_result_for_each_state_of_one_secret(case):
 @pytest.mark.parametrize("torn", [False, True])
 @pytest.mark.parametrize("by", [QuarantineCause.FAILURE, QuarantineCause.OPERATOR])
 def test_a_rollback_target_on_which_tasks_crash_is_not_complete(by, torn):
-    api = service_of("api", "db_v1", update_started=NOW - 3600, torn=torn)
+    api = service_of("api", "db_v1", update_started=NOW - 3600, is_inconsistent=torn)
     crashed = {"slot": 1, "state": "failed", "desired_state": "shutdown"}
-    tasks = [task_of(api, "db_v1", number=n, seen=NOW - 10 * n, **crashed) for n in (2, 3)]
+    tasks = [task_of(api, "db_v1", number=n, state_at=NOW - 10 * n, **crashed) for n in (2, 3)]
     marked = {quarantine_label_name("id-api"): Quarantine(by, PATH_CREATED, "why").write()}
     secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=marked)]
     world = world_of(document(2), secrets, [api], [task_of(api, "db_v1", slot=1), *tasks])
@@ -179,10 +179,12 @@ def test_tasks_count_whose_path_has_left_the_configuration(name):
 @pytest.mark.parametrize(("asks", "result"), [({"t_db": ""}, "unconfirmed"), ({}, "")])
 def test_a_tree_counts_before_it_lists_a_path_that_a_service_asks_for(asks, result):
     tree = Tree(
-        place=KvPrefix("", "secret", "apps"), name="t_{path}", content=Content(format=Format.JSON)
+        folder=KvPrefix("", "secret", "apps"), name="t_{path}", content=Content(format=Format.JSON)
     )
     desired = replace(DESIRED, secrets=(), trees=(tree,), discovery=(Grant("*"),))
-    world = world_of({tree.place: PathList(("other",))}, [], [service_of("api", asks=asks)])
+    world = world_of(
+        {tree.folder: PathList(("other",))}, [], [service_of("api", secret_requests=asks)]
+    )
     assert results(world, desired=desired) == (result, result)
 
 
@@ -303,7 +305,9 @@ def test_a_hand_made_version_on_a_node_that_is_down_is_in_use():
 
 
 def test_one_crash_takes_unused_away_in_the_cycle_that_sees_it():
-    crashed = task_of(API, "db_v2", number=2, state="failed", desired_state="shutdown", seen=NOW)
+    crashed = task_of(
+        API, "db_v2", number=2, state="failed", desired_state="shutdown", state_at=NOW
+    )
     world = swarm(RETIRED, BAKED, tasks=[NEW, crashed])
     assert results(world) == ("done", "rolling")
     assert status_of(world).unused == ()

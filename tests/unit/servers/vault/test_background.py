@@ -44,7 +44,7 @@ def answer(monkeypatch):
     [
         (RENEW, SHORTEN, True),
         (RENEW, RENEW, False),
-        (replace(RENEW, patience=600), RENEW, True),
+        (replace(RENEW, max_retry_delay=600), RENEW, True),
         (SHORTEN, replace(RENEW, secret_id="2"), False),
         (ROTATE, replace(ROTATE, secret_id="2"), True),
         (ROTATE, replace(RENEW, secret="other", secret_id="2"), False),

@@ -48,7 +48,7 @@ def test_it_waits_for_an_unhealthy_neighbour_only_once_that_has_its_tasks(state,
 
 def test_it_does_not_wait_while_its_own_tasks_fail():
     failed = {"state": "failed", "desired_state": "shutdown", "error": "task: non-zero exit (1)"}
-    task = task_of(service_of("api"), "db", slot=1, created=NOW - 3, seen=NOW - 1, **failed)
+    task = task_of(service_of("api"), "db", slot=1, created=NOW - 3, state_at=NOW - 1, **failed)
     assert updates("running", [task]) == ["api"]
 
 

@@ -80,7 +80,7 @@ def test_jobs_do_not_count_as_they_are_never_rolled() -> None:
 
 def test_service_with_an_inconsistent_read_still_counts() -> None:
     """Otherwise a plan would slip through while services are being written."""
-    inconsistent = service_of("d", "db_v1", torn=True)
+    inconsistent = service_of("d", "db_v1", is_inconsistent=True)
     assert _rolled(_plan(3, inconsistent)) == []
 
 

@@ -91,7 +91,7 @@ def test_a_due_try_looks_for_its_moment_every_second(monkeypatch):
 @pytest.mark.parametrize(("ago", "is_down"), [(5, True), (50, False)])
 def test_a_running_update_is_an_outage_once_a_task_has_failed_in_it(ago, is_down):
     api = service_of("api", "db_v2", **MOVES)
-    ended = {"desired_state": "shutdown", "seen": NOW - ago, "written": NOW - ago}
+    ended = {"desired_state": "shutdown", "state_at": NOW - ago, "written": NOW - ago}
     tasks = [task_of(api, "db_v2", state="failed", error="task: non-zero exit (1)", **ended)]
     was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
     world = world_of(document(2), versions("db", GOOD, was_up), [api], tasks)
@@ -101,7 +101,7 @@ def test_a_running_update_is_an_outage_once_a_task_has_failed_in_it(ago, is_down
 @pytest.mark.parametrize(("age", "is_down"), [(9000, False), (8, True)])
 def test_a_failed_task_from_before_the_update_is_not_its_outage(age, is_down):
     api = service_of("api", "db_v2", **MOVES | {"desired_tasks": 2})
-    ended = {"state": "complete", "desired_state": "shutdown", "seen": NOW - 5}
+    ended = {"state": "complete", "desired_state": "shutdown", "state_at": NOW - 5}
     tasks = [task_of(api, "db_v1", created=NOW - age, **ended), task_of(api, "db_v2", number=2)]
     was_up = {WAS_UP + api.id: timestamp(NOW - 10)}
     world = world_of(document(2), versions("db", GOOD, rolled("db_v1") | was_up), [api], tasks)

@@ -115,7 +115,7 @@ def test_a_good_version_outlasts_a_database_that_starts_slowly(monkeypatch):
     stack.cycles_come_to_rest()
     assert (stack.alias, stack.running()) == ("p2", ["p2"] * 6)
     assert (stack.condition.state, bool(stack.version("db_v2").good)) == (State.SYNCED, True)
-    assert not stack.version("db_v2").quarantines(*QuarantineCause)
+    assert not stack.version("db_v2").quarantine_messages(*QuarantineCause)
 
 
 def deployed_while_down(value, action, name, replicas=2):

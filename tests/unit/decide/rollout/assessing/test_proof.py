@@ -115,7 +115,7 @@ def test_a_final_verdict_survives_a_later_outage():
     database_is_away(day, 100)
     run(day, 400)
     assert sent(day) == ["db2", "db1"]
-    assert newest(day).quarantines(QuarantineCause.FAILURE)
+    assert newest(day).quarantine_messages(QuarantineCause.FAILURE)
 
 
 def test_one_crash_of_an_old_task_brings_no_wrong_value_back():
@@ -131,7 +131,7 @@ def test_a_much_later_outage_costs_healthy_tasks_no_try():
     tries = len(sent(day))
     run(day, 500)
     assert len(sent(day)) == tries > 1
-    assert newest(day).quarantines(QuarantineCause.FAILURE)
+    assert newest(day).quarantine_messages(QuarantineCause.FAILURE)
     assert day.record.seconds["api"][-1].works
 
 
@@ -139,7 +139,7 @@ def test_tries_that_end_without_a_verdict_do_not_blame_the_version(monkeypatch):
     monkeypatch.setattr("bridge.decide.rollout.judging.recovery.MAX_TRIES_ON_HEALTHY_SERVICE", 0)
     day = day_of("away-15s", 200)
     assert sent(day) == ["db2", "db1"]
-    (why,) = newest(day).quarantines(QuarantineCause.SERVICE).values()
+    (why,) = newest(day).quarantine_messages(QuarantineCause.SERVICE).values()
     assert "only `retry` starts another" in why
 
 
@@ -190,11 +190,11 @@ def test_a_health_stop_rolls_back_every_version_that_lacks_its_proof():
 
 def test_a_verdict_for_all_services_is_revised_only_once():
     day = day_of("role,away-2m,during", -5)
-    day.bridge.configure_rollout(all_go_back=True)
+    day.bridge.configure_rollout(rolls_back_all=True)
     run(day, 8)
     writes = len(day.bridge.swarm.writes)
     run(day, 30)
-    assert newest(day).quarantines(QuarantineCause.SERVICE)
+    assert newest(day).quarantine_messages(QuarantineCause.SERVICE)
     assert len(day.bridge.swarm.writes) - writes <= 2
 
 

@@ -32,7 +32,7 @@ def test_the_harm_of_an_earlier_try_does_not_excuse_the_version(crashed_on, was_
     api = service_of("api", "db")
     alias = DockerSecret("id-db", "db", NOW - 900, alias_labels("default", "db", "", "id-db_v1"))
     secrets = [secret_of(1, labels={"vault-bridge.good": "2026-11-02T00:00:00Z"}), secret_of(2)]
-    crashed = {"state": "failed", "desired_state": "shutdown", "seen": NOW - 2}
+    crashed = {"state": "failed", "desired_state": "shutdown", "state_at": NOW - 2}
     tasks = [
         task_of(api, crashed_on, number=1, slot=1, **crashed),
         task_of(api, "db", number=2, slot=1, state="starting", created=NOW - 1),

@@ -97,7 +97,7 @@ def test_one_service_with_tasks_proves_a_version_for_all() -> None:
 
 
 def _scaled_up(*tasks: Task, labels: dict[str, str]) -> World:
-    return one_service(service_of("api", "db_v2", index=12, frame="f"), labels, tasks)
+    return one_service(service_of("api", "db_v2", index=12, template_hash="f"), labels, tasks)
 
 
 def test_first_tasks_reopen_the_rollout() -> None:
@@ -105,7 +105,7 @@ def test_first_tasks_reopen_the_rollout() -> None:
     desired, task = desired_of("api"), task_of(service_of("api"), "db_v2")
     plan = plan_of(desired, _scaled_up(labels=untried()))
     begun = written(plan)["db_v2"]
-    assert (begun.done, begun.frame) == ("", "f")
+    assert (begun.done, begun.template_hash) == ("", "f")
     assert begun.baseline_ids == {"id-db_v1"}
     assert plan.conditions[0].services[0].reason == Reason.ROLLING
     open_again = {f"{ROLL}id-api": begun.write()}
@@ -130,7 +130,7 @@ def _crashing(labels: dict[str, str], *seconds: float) -> Plan:
 
 def test_service_is_rolled_back_if_its_first_tasks_keep_crashing() -> None:
     """The rollback is not immediate, because their dependencies may be starting too."""
-    labels = record(frame="f", untried=True)
+    labels = record(template_hash="f", untried=True)
     assert not actions_of(without_gap_marks(_crashing(labels, 0, 1)), Annotate)
     (mark,) = actions_of(without_gap_marks(_crashing(labels, 0, 3, 6)), Annotate)
     assert mark.reason == Reason.ROLL_FAILED
@@ -167,7 +167,7 @@ def test_service_is_not_rolled_back_for_lack_of_a_node() -> None:
     """No other version would be placed either."""
     error = "no suitable node (1 node not available for new tasks)"
     waits = task_of(service_of("api"), "db_v2", state="pending", error=error)
-    world = _scaled_up(waits, labels=record(frame="f", untried=True))
+    world = _scaled_up(waits, labels=record(template_hash="f", untried=True))
     plan, _ = after(desired_of("api"), world, 0, 8, 16)
     (note,) = actions_of(plan, Annotate)
     (mark,) = (json.loads(value) for value in note.put.values())

@@ -235,7 +235,7 @@ def test_rollback_is_sent_while_too_many_services_are_in_flight() -> None:
 
 def test_inconsistent_read_keeps_a_service_in_flight() -> None:
     """I7: nothing is known about its tasks."""
-    in_flight = service_of("a", "db_v2", torn=True)
+    in_flight = service_of("a", "db_v2", is_inconsistent=True)
     secrets = [secret_of(1), secret_of(2, labels=open_roll("a"))]
     plan = plan_of(
         desired_of("a", "b"), world_of(document(2), secrets, [in_flight, service_of("b", "db_v1")])
@@ -437,7 +437,7 @@ def test_inconsistent_read_does_not_restart_the_bake() -> None:
     service = service_of("api", "db_v2", index=11)
     secrets = [secret_of(1), secret_of(2, labels=open_roll("api"))]
     desired = desired_of("api", rollout=Rollout(bake=10))
-    inconsistent = world_of(document(2), secrets, [replace(service, torn=True)])
+    inconsistent = world_of(document(2), secrets, [replace(service, is_inconsistent=True)])
     consistent = world_of(document(2), secrets, [service])
     _, memory = after(desired, consistent, 1, 5)
     _, memory = after(desired, inconsistent, 6, 11, memory=memory)
@@ -483,7 +483,7 @@ def test_an_operator_s_rollback_by_hand_is_respected() -> None:
         ({"runs_once": True}, Reason.WOULD_RERUN),
         ({"update": UpdateState.UPDATING}, Reason.SERVICE_BUSY),
         ({"update": UpdateState.ROLLBACK_STARTED}, Reason.SERVICE_BUSY),
-        ({"torn": True}, Reason.LOOKING_AGAIN),
+        ({"is_inconsistent": True}, Reason.LOOKING_AGAIN),
     ],
 )
 def test_jobs_busy_services_and_inconsistent_reads_are_held(

@@ -227,7 +227,7 @@ def test_a_version_that_cannot_be_given_is_no_repair():
 def test_a_version_that_failed_elsewhere_is_no_repair_even_if_the_spec_has_it():
     api = service_of("api", references=(reference("db_v1"), reference("db_v2", "copy")))
     secrets = [secret_of(1, labels=FAILED_ON_WEB), secret_of(2, labels=REJECTED)]
-    crashed = task_of(api, "db_v1", "db_v2", state="failed", desired_state="shutdown", seen=NOW)
+    crashed = task_of(api, "db_v1", "db_v2", state="failed", desired_state="shutdown", state_at=NOW)
     files = tuple(map(FileFields, ("db", "copy", "missing")))
     desired = desired_of(secrets=[replace(wanted("db"), services=(Mapping("api", files),))])
     world = world_of(document(2), secrets, [api, WEB], [crashed, crashed])
@@ -309,7 +309,7 @@ def test_nobody_chooses_a_dead_credential():
 @pytest.mark.parametrize(("up_for", "names"), [(5, ["db_v1"]), (120, [])])
 def test_a_first_file_passes_no_closed_window_once_the_service_has_recovered(up_for, names):
     api = service_of("api", update_started=NOW - 3600)
-    started = {"slot": 1, "created": NOW - up_for, "seen": NOW - up_for}
+    started = {"slot": 1, "created": NOW - up_for, "state_at": NOW - up_for}
     crash = {**started, "state": "failed", "desired_state": "shutdown", "created": NOW - 200}
     tasks = [task_of(api, number=n, **crash) for n in (1, 2)] + [task_of(api, number=3, **started)]
     world = world_of(document(1), [secret_of(1, labels=GOOD)], [api], tasks)

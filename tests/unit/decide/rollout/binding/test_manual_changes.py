@@ -69,7 +69,9 @@ def test_reference_that_a_stack_deploy_removed_is_restored_soon() -> None:
 def test_retry_drops_the_record_that_holds_a_drifted_service() -> None:
     world = moved_away()
     requests = {"db": OperatorRequest(do=RequestCommand.RETRY, at="t")}
-    plan = plan_of(desired_of("api"), replace(world, swarm=replace(world.swarm, wishes=requests)))
+    plan = plan_of(
+        desired_of("api"), replace(world, swarm=replace(world.swarm, operator_requests=requests))
+    )
     dropped = [getattr(action, "drop", None) for chain in plan.chains for action in chain]
     assert frozenset(ROLLED) in dropped
 

@@ -47,7 +47,7 @@ def blame(scene):
         {"action": "rollback"},
         {"action": "continue"},
         {"replicas": 3},
-        {"all_go_back": True},
+        {"rolls_back_all": True},
         {"failing": Failing.NEVER_HEALTHY},
     ],
     ids=str,

@@ -162,7 +162,7 @@ def test_a_password_that_no_service_keeps_gets_its_successor(shop, monkeypatch):
 def test_a_password_without_further_tries_stays_set_aside_for_all(shop, monkeypatch):
     old = {task["ID"] for task in shop.swarm.live_tasks()}
     monkeypatch.setattr(Cluster, "_fails", lambda _cluster, task: task["ID"] not in old)
-    shop.configure_rollout(timeout=120.0, max_in_flight=1, all_go_back=True)
+    shop.configure_rollout(timeout=120.0, max_in_flight=1, rolls_back_all=True)
     shop.operator().rotate("pair", "", at_once=False, first=False)
     withdrawn = []
     for _ in range(40):

@@ -184,7 +184,7 @@ def test_running_rollback_is_waited_for_and_then_closed() -> None:
 
 def test_on_failure_all_rolls_every_service_back() -> None:
     """The version is quarantined for all services, including those that already have it."""
-    desired = desired_of("a", "b", rollout=replace(FAST, all_go_back=True, max_in_flight=2))
+    desired = desired_of("a", "b", rollout=replace(FAST, rolls_back_all=True, max_in_flight=2))
     done = RollRecord(before=(), index=5, at="t", done="t").write()
     labels = {**rolled("a", "db_v1"), "vault-bridge.roll.id-b": done}
     services = [paused("a", "db_v2"), service_of("b", "db_v2")]
@@ -257,8 +257,8 @@ def test_the_version_that_a_service_was_deployed_with_shares_no_blame_with_the_n
 
 
 def test_a_template_that_somebody_changed_in_the_middle_leaves_nobody_to_blame() -> None:
-    service = paused("api", "db_v2", frame="another")
-    world = one_service(service, rolled("api", "db_v1", frame="as it was"))
+    service = paused("api", "db_v2", template_hash="another")
+    world = one_service(service, rolled("api", "db_v1", template_hash="as it was"))
     plan = plan_of(desired_of("api"), world)
     assert not marks(plan)
     assert not rolls(plan)
@@ -267,7 +267,7 @@ def test_a_template_that_somebody_changed_in_the_middle_leaves_nobody_to_blame()
     plan = plan_of(desired_of("api"), newer)
     assert set(rolls(plan)) == {"api"}  # the update has stopped, and a newer version may go on
     recovered = replace(service, update=UpdateState.COMPLETED)
-    world = one_service(recovered, rolled("api", "db_v1", frame="as it was"))
+    world = one_service(recovered, rolled("api", "db_v1", template_hash="as it was"))
     plan, _ = after(desired_of("api"), world, 1, 3)
     assert plan.conditions[0].reason == Reason.CONVERGED
 
@@ -476,9 +476,9 @@ def test_recovering_service_is_waited_for(
     suspect, held = quarantine(QuarantineCause.SUSPECT, "api"), ("db_v1", "key_v1")
     service = service_of("api", *held, update=UpdateState.ROLLBACK_COMPLETED)
     tasks = (
-        task_of(service, *held, state="failed", desired_state="shutdown", seen=NOW - 90),
-        task_of(service, *held, state=former, desired_state="shutdown", seen=NOW - 9, number=2),
-        task_of(service, *held, **coming, seen=NOW - 8, number=3),
+        task_of(service, *held, state="failed", desired_state="shutdown", state_at=NOW - 90),
+        task_of(service, *held, state=former, desired_state="shutdown", state_at=NOW - 9, number=2),
+        task_of(service, *held, **coming, state_at=NOW - 8, number=3),
     )
     world = two_secrets(
         service, suspect | rolled("api", "db_v1"), suspect | rolled("api", "key_v1")

@@ -32,7 +32,7 @@ DROPPED = {"db_v2": None}
 def task(state, ago, age=None, **more):
     """Return a task that reached its state ``ago`` seconds ago, and was created then by default."""
     created = NOW - (age or ago)
-    times = {"seen": NOW - ago, "written": NOW - ago, "created": created}
+    times = {"state_at": NOW - ago, "written": NOW - ago, "created": created}
     return task_of(API, "db_v2", number=int(created), state=state, slot=1, **times | more)
 
 
@@ -193,7 +193,7 @@ def test_a_removed_service_loses_the_label():
 
 
 def test_an_inconsistent_read_changes_nothing():
-    assert not written(decided(gap(200, "down"), task("running", 60), torn=True))
+    assert not written(decided(gap(200, "down"), task("running", 60), is_inconsistent=True))
 
 
 @pytest.mark.parametrize("text", ["", "down", "never down"])

@@ -33,8 +33,8 @@ def test_an_update_needs_more_working_tasks_than_it_may_stop(working, lost, para
     api = service_of(
         "api", "db_v1", desired_tasks=replicas, parallelism=parallelism, update=UpdateState.PAUSED
     )
-    former = {"created": NOW - 3600, "seen": NOW - 3600}
-    forced = {"created": NOW - 9, "seen": NOW - 8, "force_counter": 1}
+    former = {"created": NOW - 3600, "state_at": NOW - 3600}
+    forced = {"created": NOW - 9, "state_at": NOW - 8, "force_counter": 1}
     failed = forced | {"state": "failed", "desired_state": "shutdown"}
     tasks = [
         task_of(api, "db_v1", number=slot, slot=slot, **fields)

@@ -202,7 +202,11 @@ def test_force_gives_a_job_its_count_back_before_any_other_update(service, newes
 
 @pytest.mark.parametrize(
     ("count", "fields"),
-    [(3, {}), (0, {"last_write_forced": True}), (3, {"last_write_forced": True, "torn": True})],
+    [
+        (3, {}),
+        (0, {"last_write_forced": True}),
+        (3, {"last_write_forced": True, "is_inconsistent": True}),
+    ],
     ids=["not forced", "scaled by somebody else", "inconsistent read"],
 )
 def test_no_other_job_at_0_is_started(count, fields):
@@ -235,8 +239,10 @@ def test_a_job_that_still_runs_proves_no_version():
 
 
 def test_a_replicated_job_recovers_on_another_node():
-    failed = task_of(REPLICATED_JOB, "db_v1", state="failed", slot=0, node="n1", seen=NOW - 9000)
-    worked = replace(failed, id="next", state="complete", node="n2", seen=NOW - 5)
+    failed = task_of(
+        REPLICATED_JOB, "db_v1", state="failed", slot=0, node="n1", state_at=NOW - 9000
+    )
+    worked = replace(failed, id="next", state="complete", node="n2", state_at=NOW - 5)
     world = world_of(document(1), [secret_of(1, labels=GOOD)], [REPLICATED_JOB], [failed, worked])
     assert plan_of(desired_of("migrate"), world).conditions[0].state == State.SYNCED
 
@@ -270,7 +276,7 @@ def is_rolled(service, *earlier_tasks, rollout=SCALES, state="running"):
 
 
 def ended(state, ago):
-    times = {"created": NOW - ago - 5, "seen": NOW - ago}
+    times = {"created": NOW - ago - 5, "state_at": NOW - ago}
     return task_of(FIRST_RUN, "db_v1", number=9, state=state, desired_state="shutdown", **times)
 
 

@@ -71,7 +71,7 @@ def test_nothing_that_holds_one_lets_the_other_go_alone(pair, obstacle):
 def test_one_refusal_stores_nothing(pair):
     pair.run("retry crt key", code=3)
     pair.run("retry crt kye", code=2)
-    assert not pair.look().wishes
+    assert not pair.look().operator_requests
 
 
 @pytest.mark.parametrize(

@@ -162,7 +162,12 @@ def blocked_on_the_second():
     """Return a forgotten service that got version 2, and that version's labels."""
     old = service_of("old", "db_v2", constraints=ON_GONE, update=UpdateState.UPDATING)
     block = BlockedRollout(
-        reason=Reason.CANNOT_BE_SCHEDULED, why=UNSATISFIED, at=THEN, tries=1, seen="", back=False
+        reason=Reason.CANNOT_BE_SCHEDULED,
+        why=UNSATISFIED,
+        at=THEN,
+        tries=1,
+        fingerprint="",
+        is_rollback=False,
     )
     return old, GOOD | record("old", "db_v1") | {labels.BLOCKED + old.id: block.write()}
 

@@ -35,7 +35,7 @@ from tests.unit.decide.rollout.placement_scenes import (
 API = service_of("api", "db_v1")
 RUNNING = task_of(API, "db_v1", node=PAUSED.id)
 WAITING = pending(API, "db_v1", TOO_LARGE)
-CRASHED = replace(RUNNING, state="failed", desired_state="shutdown", error="exit (3)", seen=NOW)
+CRASHED = replace(RUNNING, state="failed", desired_state="shutdown", error="exit (3)", state_at=NOW)
 SITUATIONS = {
     "has a task to lose": (replace(API, constraints=ON_PAUSED), RUNNING),
     "has no task": (API, WAITING),
@@ -49,7 +49,7 @@ DEAD = frozenset({"id-db_v1"})
     [
         ({}, (), GOOD, []),
         ({}, DEAD, GOOD, ["is global"]),
-        ({"back": "it failed"}, (), GOOD, ["has no task", "is global"]),
+        ({"rollback_reason": "it failed"}, (), GOOD, ["has no task", "is global"]),
         ({"damage": SpecDamage.RETIRED_VERSION}, (), GOOD, ["has no task", "is global"]),
         ({"damage": SpecDamage.RETIRED_VERSION}, DEAD, GOOD, ["is global"]),
         ({"damage": SpecDamage.REMOVED_SECRET}, DEAD, GOOD, ["has no task", "is global"]),
@@ -62,7 +62,9 @@ def test_a_change_goes_ahead_only_where_it_helps(change, ended, newest, goes_ahe
     for situation, (service, task) in SITUATIONS.items():
         rollout = rollout_in(world_with(newest, [service, WEB], [task]))
         binding = rollout.bindings["db"]
-        binding = replace(binding, target=replace(binding.target, ended=frozenset(ended)), **change)
+        binding = replace(
+            binding, target=replace(binding.target, retired_ids=frozenset(ended)), **change
+        )
         assert (hold_if_no_node_takes_task(rollout, binding) is None) == (
             situation in goes_ahead
         ), situation
@@ -122,7 +124,7 @@ FULL = Unschedulable(why=TOO_LARGE, unplaced=True)
         ({}, [WAITING, CRASHED, replace(RUNNING, lost=True)], FULL),
         ({"kind": ServiceMode.JOB}, [WAITING], FULL),
         ({}, [WAITING, RUNNING], None),
-        ({"torn": True}, [WAITING], None),
+        ({"is_inconsistent": True}, [WAITING], None),
         ({}, [pending(API, "db_v0", TOO_LARGE)], None),
         (
             {},

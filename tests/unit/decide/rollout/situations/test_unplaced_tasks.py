@@ -121,7 +121,12 @@ def test_only_an_expiring_credential_is_replaced_beside_a_paused_node(views, nam
 def test_a_block_leaves_no_placed_task_with_an_expiring_credential(runs_on, expiring, names):
     api = service_of("api", "db_v2", desired_tasks=2, update=UpdateState.UPDATING)
     block = BlockedRollout(
-        reason=Reason.CANNOT_BE_SCHEDULED, why=TOO_LARGE, at=THEN, tries=1, seen="", back=True
+        reason=Reason.CANNOT_BE_SCHEDULED,
+        why=TOO_LARGE,
+        at=THEN,
+        tries=1,
+        fingerprint="",
+        is_rollback=True,
     )
     blocked = record("api", "db_v1") | {BLOCKED: block.write()}
     secrets = [
