@@ -18,6 +18,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.versions.labels import FIELDS
 from bridge.servers.label_writes import write_labels
 from bridge.sources.kv.source import KvPath
+from tests.model.harness.fields import wait
 from tests.model.harness.operated import Operated
 
 FIRST = {"DB_PASSWORD": "db-1", "JWT_SECRET": "jwt-1", "STRIPE_KEY": "stripe-1"}
@@ -85,6 +86,9 @@ class App(Operated):
                     listed |= {(name, version.identity.version) for name in fields}
         return listed
 
+    def wait_until_unused(self):
+        return wait(self, "app", until_unused=True)[0]
+
     def forget_records(self):
         """Leave the labels as a release without the record wrote them."""
         for version in self.look().versions:
@@ -106,6 +110,7 @@ def test_only_a_replaced_value_is_freed_and_counts_as_a_rotation(form, write, re
     assert (app.changed("replaced"), app.changed("added")) == (replaced, added)
     assert app.revocable == {(name, 1) for name in replaced}
     assert app.is_rotation == bool(replaced)
+    assert app.wait_until_unused() == (0 if replaced else 3)
     # The other fields go on aging.
     assert (
         min(v.content_dates.created for v in app.newest())
@@ -121,12 +126,13 @@ def test_a_dropped_field_is_held_and_the_advice_ends_the_hold(form):
     (held,) = (condition for condition in app.plan.conditions if condition.state == State.HELD)
     assert "JWT_SECRET" in held.message
     assert "`vault kv rollback`" in app.advice(held.name)
-    assert (app.values, app.revocable) == (before, set())
+    assert (app.values, app.revocable, app.wait_until_unused()) == (before, set(), 3)
 
     app.put(**FIRST)
     app.rotate("app", STRIPE_KEY="stripe-2")
     assert {condition.state for condition in app.plan.conditions} == {State.SYNCED}
     assert {name for name, _ in app.revocable} == {"STRIPE_KEY"}
+    assert app.wait_until_unused() == 0
 
 
 @each_form
@@ -139,6 +145,7 @@ def test_destroying_a_leaked_field_frees_no_other(form, skips):
         app.vault.destroy("app", number)
     app.settle()
     assert {name for name, _ in app.revocable} <= {"STRIPE_KEY"}
+    assert app.wait_until_unused() == 0
     app.rotate("app", owner="later")
     assert {name for name, _ in app.revocable} <= {"STRIPE_KEY"}
 
