@@ -27,7 +27,7 @@ class Shop(Sidecar):
 
     def __init__(self, count: int) -> None:
         super().__init__(Row.named("no-alias"), checks_reuse=False)
-        self.vault.write("db", "first")
+        self.vault.write("db", "former")
         (secret,) = self.desired.secrets
         names = [f"api{number}" for number in range(count)]
         self.desired = replace(self.desired, secrets=(replace(secret, services=()),))

@@ -20,7 +20,7 @@ class Teams(Bench):
             services = [f"{name}{number}" for number in range(size)]
             for service in services:
                 self.swarm.deploy(service, replicas, "rollback", **(update or {}))
-            self.vault.write(name, "first")
+            self.vault.write(name, "former")
             secrets.append(
                 wanted(name, *services, path=KvPath("", "kv", name), file=FileFields("db"))
             )
