@@ -35,7 +35,7 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     adopted = f"{current} (version 1 in Vault)"
 
     page = scrapes.wait_for("/", 200, f"still uses the hand-made {forgotten}")
-    rows = re.findall(r'title="rotation [^>]*>\s*(.*?)\s*</th>', page, re.DOTALL)
+    rows = re.findall(r'title="in the log: [^>]*>\s*(.*?)\s*</th>', page, re.DOTALL)
     assert rows == [current, forgotten, retired]
     table = lab.cli("status", "--wide", code=3)
     assert re.search(rf"api +{current} ", table)
