@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.decide.commands.selection import SecretSelection
+from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,
@@ -266,3 +267,8 @@ def test_a_service_keeps_a_field_that_is_gone_even_after_an_approval(shop):
     assert shop.mounted("db") == {"DB": "db-2"}
     assert shop.tasks("pay") == before
     assert shop.sync("shop_api") == Exit.HELD
+
+
+def test_render_knows_the_mirrored_fields(shop):
+    (secret,) = with_mirrored_tree_secrets(shop.desired, shop.look()).secrets
+    assert set(secret.names.values()) == {"shop_api_DB", "shop_api_KEY"}
