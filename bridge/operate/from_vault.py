@@ -1,4 +1,9 @@
-"""Turns one request from Vault into the labels that the operator's command would write."""
+"""Turns one request from Vault into the labels that the operator's command would write.
+
+Commands such as `pause` are stored as labels on a Docker config, the *state config*. A team without
+access to Docker requests them by a write to a KV path. The request may be read long after it was
+written, so it must not undo a later command, or approve a later version.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +57,9 @@ class LabelChanges:
 
 
 class OperatorForVaultRequests(Operator):
-    """An operator who acts on one view, and whose labels the caller writes with the answer.
+    """Runs a command on a fixed view of the swarm, and collects its labels instead of writing them.
+
+    The caller writes them together with the reply, so that a request is carried out only once.
 
     Attributes:
         changes: The labels of the request, after ``carry_out``.
@@ -73,7 +80,7 @@ class OperatorForVaultRequests(Operator):
         )
         self._view = view
         self._origin = origin
-        self._only_version: int | None = None
+        self._version_to_approve: int | None = None
         self.changes = LabelChanges()
 
     def parse_request(self, fields: dict[str, object]) -> VaultRequest:
@@ -83,7 +90,10 @@ class OperatorForVaultRequests(Operator):
         return parse_request(fields, sorted(names))
 
     def carry_out(self, request: VaultRequest) -> str:
-        """Return the command's reply. Raises ``BadRequest``, and as the command does."""
+        """Return the command's reply.
+
+        Raises ``BadRequest`` if a later command supersedes it, and whatever the command raises.
+        """
         name, why = request.secret, request.reason
         for each in (name, *request.other_secrets):
             part = replace(request, secret=each)
@@ -91,14 +101,15 @@ class OperatorForVaultRequests(Operator):
                 part, self._origin.written, self._versions_of_this_instance(each), self._view
             )
         if request.command == "pause":
-            # Without a reason, the later pause stays as it is, so no waiting `resume` can lift it.
+            # A later pause must stay as it is, or a `resume` that was written before it could lift
+            # it. `pause` without a reason leaves an existing pause alone.
             is_overtaken = is_paused_since(name, self._origin.written, self._view)
             return self.pause(name, "" if is_overtaken else why)
         if request.command == "resume":
             return self.resume(name, why)
         if request.command == "retry":
             return self.retry(name, why, more=request.other_secrets)
-        self._only_version = request.version
+        self._version_to_approve = request.version
         return self.approve(
             name, why, all_waves=request.all_waves, outside_windows=request.outside_windows
         )
@@ -107,7 +118,7 @@ class OperatorForVaultRequests(Operator):
         own = (v for v in self._view.versions if v.instance == self._desired.instance)
         return [version for version in own if name in ("", version.secret)]
 
-    # --- the version that an approval reaches ----------------------------------------------------
+    # --- overrides of `Operator`: the version that an approval reaches ---------------------------
 
     def _read_vault_paths(self, secrets: Sequence[str]) -> VaultReadAnswer:
         desired = resolve_without_vault(self._desired, self._view)
@@ -119,11 +130,11 @@ class OperatorForVaultRequests(Operator):
         self, name: str, request: ApprovalRequest, fresh: VaultReadAnswer
     ) -> dict[str, Approval]:
         if name and fresh.error:
-            # Its writer reads only `done` or `refused`, and would overlook a warning.
+            # The request's author reads only `done` or `refused`, and would overlook a warning.
             raise BadRequest(fresh.error, hint="write the request again once that path can be read")
         approvals = super()._build_approvals(name, request, fresh)
         approval = approvals.get(name)
-        if approval and self._only_version not in (None, approval.version):
+        if approval and self._version_to_approve not in (None, approval.version):
             raise BadRequest(
                 f"the version of {name} that waits is {approval.version}, not that one"
             )
@@ -133,9 +144,9 @@ class OperatorForVaultRequests(Operator):
         try:
             return parse_nanoseconds(time) > parse_nanoseconds(self._origin.written)
         except ValueError:
-            return True  # nothing shows that it existed
+            return True  # a version of unknown age is not approved
 
-    # --- in place of the swarm -------------------------------------------------------------------
+    # --- overrides of `Operator`: in place of the swarm ------------------------------------------
 
     def _read_swarm(self) -> SwarmView:
         return self._view

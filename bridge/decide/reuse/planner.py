@@ -1,8 +1,12 @@
 """Makes a cycle's plan by deciding only what has changed, and reusing cached results for the rest.
 
+Say that `api` uses `db` and `tls`, and `web` uses `key`. After a write to `db`, the *group* of `db`,
+`api` and `tls` is decided again: all that is linked to the change by use. The search stops at a
+secret that is synced and idle, which is then *shared* with services outside the group.
+
 The plan equals the plan that ``decide`` would make for the whole world, with two differences. Its
 holds and notices may be in another order. And versions are mirrored last, which ``apply`` does
-anyway. The package's docstring explains the rules.
+anyway. The package's docstring lists what counts as a change.
 """
 
 from __future__ import annotations
@@ -43,7 +47,8 @@ _V = TypeVar("_V")
 _SAMPLE_FACTOR = 3
 """If half of a group's secrets are missing in Vault, a sample this many times as large is added.
 
-The larger group shows whether half of all secrets may be missing."""
+If half of all secrets are missing, Vault seems restored or empty, and nothing is revoked. A small
+group would reach that share by chance."""
 
 _QueuePosition = tuple[tuple[int, ...], float, str]
 """A waiting service's rank, its position in the configuration, and its name."""
@@ -63,15 +68,16 @@ class IncrementalPlanner:
     def __init__(self) -> None:
         self.decided_count = 0
         self._links = LinkIndex()
-        self._inputs: Context | None = None
+        self._inputs: Context | None = None  # those of the cached results; None without any
         self._is_reusable = False
         self._plan = Plan(chains=(), holds=(), conditions=())
         self._results: dict[str, SecretResult] = {}
         self._service_deadlines: dict[str, ServiceDeadlines] = {}
         self._rollouts: dict[str, RolloutStatus] = {}
         self._queue: dict[str, _QueuePosition] = {}
-        self._positions: dict[str, int] = {}
+        self._positions: dict[str, int] = {}  # of each service in the configuration
         self._keys_to_decide_again: set[Key] = set()
+        # What the latest plan has decided afresh, for `next_memory`; None stands for everything.
         self._keys_to_remember: set[Key] | None = None
 
     @property
@@ -100,7 +106,7 @@ class IncrementalPlanner:
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
-        # Update the index of which services use which secrets. Its keys are ids and names.
+        # Update the index of which services use which secrets. It returns the changed ids and names.
         keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
@@ -196,7 +202,8 @@ class IncrementalPlanner:
         for secret in group.shared_secrets:
             condition = self._results[secret].condition
             for service in condition.services if condition else ():
-                if service.tasks and service.tasks[0] and service.name not in own:
+                running_tasks, _desired = service.tasks or (0, 0)
+                if running_tasks and service.name not in own:
                     running.add(service.name)
                     break
         return group | self._group_of(map(service_key, running)) if running else group
