@@ -311,7 +311,7 @@ def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> St
         return ()
     return (
         Step(
-            f"restart the service with {newest.docker_name}",
+            "restart the service with the newest version",
             Command("resume"),
             when="that value is right for it",
         ),
