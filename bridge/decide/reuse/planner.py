@@ -1,8 +1,8 @@
 """Makes a cycle's plan by deciding only what has changed, and reusing cached results for the rest.
 
-Say that `api` uses `db` and `tls`, and `web` uses `key`. After a write to `db`, the *group* of `db`,
-`api` and `tls` is decided again: all that is linked to the change by use. The search stops at a
-secret that is synced and idle, which is then *shared* with services outside the group.
+Say that `api` uses `db` and `tls`, and `web` uses `key`. After a write to `db`, the *group* of
+`db`, `api` and `tls` is decided again: all that is linked to the change by use. The search stops at
+a secret that is synced and idle, which is then *shared* with services outside the group.
 
 The plan equals the plan that ``decide`` would make for the whole world, with two differences. Its
 holds and notices may be in another order. And versions are mirrored last, which ``apply`` does
@@ -106,7 +106,7 @@ class IncrementalPlanner:
         """
         inputs = Context(resolved.desired, world, memory, now, resolved.holds)
         before, self._inputs = self._inputs, None  # after an error, nothing is reused
-        # Update the index of which services use which secrets. It returns the changed ids and names.
+        # Update the index of which services use which secrets. It returns the keys that changed.
         keys = self._links.index_configuration(inputs.desired.secrets)
         if keys:
             listed = (m.service for secret in inputs.desired.secrets for m in secret.services)
