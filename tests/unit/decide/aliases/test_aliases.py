@@ -167,7 +167,8 @@ def test_an_alias_with_unchanged_bytes_stays_and_its_services_keep_their_tasks()
     assert (stack.references(), stack.task_ids) == (ids, tasks)
     stack.rotate("p2")
     assert (stack.id_of("db_user"), stack.alias) == (ids[0]["SecretID"], "u p2")
-    assert stack.condition.unused[-1] == 2
+    name, fields = stack.condition.unused_fields[-1]
+    assert (name.short, fields, stack.condition.unused) == ("v2", ("password",), ())
 
 
 def test_a_secret_that_is_not_ours_is_never_replaced():
@@ -340,7 +341,9 @@ def test_no_alias_gets_other_bytes_than_its_version_has(change):
     if change == "format":
         secret = replace(secret, content=Content(format=Format.JSON), aliases=(("", "new"),))
     else:
-        files = (*secret.content.files, ("again", Content(format=Format.RAW, field="user")))
+        # A file that is merely added is created at once, so another changes too.
+        as_json = [(name, Content(format=Format.JSON)) for name, _ in secret.content.files]
+        files = (*as_json, ("again", Content(format=Format.RAW, field="user")))
         content = replace(secret.content, files=files)
         secret = replace(secret, content=content, aliases=(*secret.aliases, ("again", "new")))
     stack.desired = replace(stack.desired, secrets=(secret,))
