@@ -19,7 +19,8 @@ from bridge.model.swarm.view import SwarmView
 def have_services_tested(version: SecretVersion, probes: Sequence[Probe], swarm: SwarmView) -> bool:
     """Return whether each file in use has passed a health check, a probe or a finished run.
 
-    The files of a leased credential make up one login, so a test of any of them counts for all.
+    Each replaced field must be in such a file, so one that no service mounts is untested. The files
+    of a leased credential make up one login, so a test of any of them counts for all.
     """
     taken: set[str] = set()
     tested: set[str] = set()
@@ -28,7 +29,13 @@ def have_services_tested(version: SecretVersion, probes: Sequence[Probe], swarm:
         taken |= files
         if _has_service_tested(service, version, probes, swarm):
             tested |= files
-    return bool(tested) and (version.leased is not None or tested == taken)
+    if version.leased is not None or not tested:
+        return bool(tested)
+    if (record := version.fields) and record.files:
+        tested_fields = {name for file in tested for name in record.files.get(file, ())}
+        if not tested_fields.issuperset(record.replaced):
+            return False
+    return tested == taken
 
 
 def _has_service_tested(
