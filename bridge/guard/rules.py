@@ -464,7 +464,7 @@ def _is_replicated_and_runs_to_completion(spec: Json) -> bool:
 def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
     file = new.labels.get(ALIAS_FILE if ALIAS_OF in new.labels else FILE, "")
     # Only Vault knows the fields of `files: all`, so any may exist.
-    secret = secret.with_fields([file] if file else [])
+    secret = secret.with_fields([file])
     if ALIAS_OF in new.labels:
         return (file, new.name) in secret.aliases
     stem = secret.names.get(file)

@@ -13,7 +13,7 @@ from typing import Any
 
 from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
-from bridge.model.versions.names import docker_base_name_of_file
+from bridge.model.versions.names import docker_base_name_of_file, is_valid_name
 from bridge.model.versions.source import Prefix, Source
 
 
@@ -308,8 +308,15 @@ class DesiredSecret:
     rotates: tuple[tuple[str, bool], ...] = ()
 
     def with_fields(self, names: Collection[str]) -> DesiredSecret:
-        """Return a secret with ``files: all`` as if it listed these fields; any other as it is."""
-        if not (self.content.every_field and names):
+        """Return a secret with ``files: all`` as if it listed these fields; any other as it is.
+
+        A field without a valid Docker name is left out. That name is also the default target, and
+        the guard takes the fields from labels that its client has written.
+        """
+        if not self.content.every_field:
+            return self
+        names = [n for n in names if n == ANY_FIELD or is_valid_name(f"{self.name}_{n}")]
+        if not names:
             return self
         aliases = tuple((name, docker_base_name_of_file(self.name, name)) for name in sorted(names))
         return replace(
