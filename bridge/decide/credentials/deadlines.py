@@ -295,6 +295,7 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
                 removed,
                 named=secret.content.by_file,
                 former_names=secret.former_names,
+                every_field=secret.content.every_field,
                 owners=context.hand_made_name_owners,
             )
             for reference in files.references:

@@ -22,7 +22,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.versions.names import is_named_like_hand_made_version
 
 _WILDCARDS = frozenset("*?[")
@@ -75,6 +75,17 @@ def match_file_names(
         file = (versioned or listed)[0]
         return NameMatch(file=file, is_adoptable=bool(listed), is_replaceable=bool(versioned))
     return None
+
+
+def may_replace_other_secret(
+    file: str, entries: Iterable[FileFields], *, every_field: bool
+) -> bool:
+    """Return whether a file may take the place of another secret in a service, if the names fit.
+
+    With ``files: all``, whoever writes the path chooses the names. The service's own ``entries``
+    must then name the field.
+    """
+    return not every_field or any(entry.file == file for entry in entries)
 
 
 def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:

@@ -244,6 +244,7 @@ def bindings_by_service(
                 unmapped,
                 named=secret.content.by_file,
                 former_names=secret.former_names,
+                every_field=secret.content.every_field,
                 owners=context.hand_made_name_owners,
             )
             binding = _make_binding(service, target, own, files, swarm, secret.name in apply_fields)

@@ -24,6 +24,7 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.requests import AdoptionMatch
 from bridge.model.versions.documents import PathList
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import sync_exit_code
@@ -232,6 +233,59 @@ def test_a_field_fails_sync_while_a_hand_made_secret_has_its_name(shop):
     assert shop.sync("shop_api_MAIL") == Exit.HELD
     assert "shop_api_MAIL is not the bridge's alias" in shop.condition.message
     assert shop.swarm.value(shop.look().secret_by_lower_name["shop_api_mail"].id) == "theirs"
+
+
+def shop_with_hand_made(name):
+    """Return a shop whose service `web` gets all fields, and has another secret as `/etc/key`."""
+    shop = Shop(ENTRY)
+    shop.swarm.create_secret(name, Concealed(b"theirs"), {})
+    secret_id = shop.look().secret_by_lower_name[name].id
+    file = {"Name": "/etc/key", "UID": "0", "GID": "0", "Mode": 0o444}
+    reference = {"SecretID": secret_id, "SecretName": name, "File": file}
+    shop.swarm.deploy("web", 1, "rollback", secrets=[reference])
+    map_to(shop, Mapping("web"))
+    shop.patch(tls="written")
+    return shop
+
+
+def map_to(shop, mapping):
+    (entry,) = shop.desired.secrets
+    shop.desired = replace(shop.desired, secrets=(replace(entry, services=(mapping,)),))
+    shop.cycles_come_to_rest()
+
+
+@pytest.mark.parametrize("name", ["shop_api_tls", "shop_api_tls_v7"])
+def test_a_field_does_not_take_the_place_of_a_hand_made_secret(name):
+    shop = shop_with_hand_made(name)
+    assert shop.mounted("web")["/etc/key"] == "theirs"
+    assert shop.sync("shop_api") == Exit.HELD
+    (hold,) = (hold for hold in shop.plan.holds if hold.service == "web")
+    assert "the field 'tls'" in hold.message
+
+    del shop.fields["tls"]
+    shop.patch(web_tls="written")
+    Operator(shop.swarm, shop.desired, clock=shop.clock).approve("shop_api", "")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("web")["/etc/key"] == "theirs"
+    assert shop.mounted("web")["shop_api_web_tls"] == "written"
+
+
+def test_a_field_that_the_mapping_names_replaces_a_hand_made_secret():
+    shop = shop_with_hand_made("shop_api_tls_v7")
+    map_to(shop, Mapping("web", (FileFields(file="tls"),)))
+    assert shop.mounted("web")["/etc/key"] == "written"
+    assert shop.sync("shop_api") == Exit.DONE
+
+
+def test_a_field_replaces_a_hand_made_secret_once_that_is_adopted(monkeypatch):
+    # The guard allows no adoption into `files: all`, so this is a bridge without one.
+    monkeypatch.setattr("bridge.guard.rules.GuardRules.check_labels", lambda *_: None)
+    shop = shop_with_hand_made("shop_api_tls")
+    match = AdoptionMatch(shop.look().secret_by_lower_name["shop_api_tls"].id)
+    Operator(shop.swarm, shop.desired, clock=shop.clock).adopt({"shop_api": [match]}, "")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("web")["/etc/key"] == shop.aliases()["shop_api_tls"] == "written"
+    assert shop.sync("shop_api") == Exit.DONE
 
 
 @pytest.mark.parametrize("paths", [5, pytest.param(500, marks=pytest.mark.acceptance)])
