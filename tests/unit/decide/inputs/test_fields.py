@@ -10,6 +10,7 @@ import pytest
 
 from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
+from bridge.decide.versions.tested import have_services_tested
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,
@@ -326,3 +327,23 @@ def test_a_service_keeps_a_field_that_is_gone_even_after_an_approval(shop):
 def test_render_knows_the_mirrored_fields(shop):
     (secret,) = with_mirrored_tree_secrets(shop.desired, shop.look()).secrets
     assert set(secret.names.values()) == {"shop_api_DB", "shop_api_KEY"}
+
+
+@pytest.mark.parametrize("entry", [ENTRY, listing("DB", "KEY", "MAIL")], ids=["all", "listed"])
+def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
+    shop = Shop(ENTRY)
+    shop.patch(MAIL="mail-1")
+    shop.desired = replace(shop.desired, secrets=(entry,))
+    shop.configure_rollout(skips_unchanged=False)
+
+    def is_tested_after(**fields):
+        shop.patch(**fields)
+        swarm = shop.look()
+        swarm = replace(
+            swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services)
+        )
+        return have_services_tested(swarm.versions_of("default", "shop_api")[0], [], swarm)
+
+    assert is_tested_after(KEY="key-2")
+    assert not is_tested_after(MAIL="mail-2")
+    assert not is_tested_after(KEY="key-3", MAIL="mail-3")

@@ -8,7 +8,6 @@ from bridge.decide.versions.tested import have_services_tested
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import Probe
 from tests.support.builders import document, secret_of, service_of, world_of
-from tests.unit.decide.inputs.test_fields import ENTRY, Shop, listing
 
 
 @pytest.mark.parametrize(
@@ -34,23 +33,3 @@ def test_what_counts_as_a_test(fields, probed, state, is_tested):
     )
     (version,) = swarm.versions
     assert have_services_tested(version, [Probe(services=probed)], swarm) is is_tested
-
-
-@pytest.mark.parametrize("entry", [ENTRY, listing("DB", "KEY", "MAIL")], ids=["all", "listed"])
-def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
-    shop = Shop(ENTRY)
-    shop.patch(MAIL="mail-1")
-    shop.desired = replace(shop.desired, secrets=(entry,))
-    shop.configure_rollout(skips_unchanged=False)
-
-    def is_tested_after(**fields):
-        shop.patch(**fields)
-        swarm = shop.look()
-        swarm = replace(
-            swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services)
-        )
-        return have_services_tested(swarm.versions_of("default", "shop_api")[0], [], swarm)
-
-    assert is_tested_after(KEY="key-2")
-    assert not is_tested_after(MAIL="mail-2")
-    assert not is_tested_after(KEY="key-3", MAIL="mail-3")
