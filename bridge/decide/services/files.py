@@ -191,8 +191,7 @@ def service_files_of(
         if ids and not may_replace_other_secret(file, files, every_field=every_field):
             return ServiceFiles(references=references, hold=_field_hold(service, name, file, ids))
         taken_over |= dict.fromkeys(ids, file)
-    if taken_over:
-        references = service.references_to(own | taken_over.keys())
+    references = service.references_to(own | taken_over.keys())
 
     claimed = {entry.target: file for file, entries in by_file.items() for entry in entries}
     becomes = {}
