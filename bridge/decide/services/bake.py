@@ -1,10 +1,11 @@
 """The two waits after a service has converged: the bake, and the proof.
 
 Say that ``rollout.bake`` is 30 s, and the health check of `api` needs 90 s to fail. All tasks must
-stay up on `db_v2` for 30 s: the *bake*. After that, the other secrets of `api` may be rolled out.
-But the rollout of `db_v2` stays open until one task has been up for 90 s: the *proof*. For a
-worker, the proof is one whole run. The uptimes of several tasks never add up to a proof. If the
-spec neither has nor disables a health check, the image is assumed to have one.
+stay up on `db_v2` for 30 s: the *bake*. After that, the other secrets of `api` may be rolled out,
+even if the bake is longer. But the rollout of `db_v2` stays open until one task has been up for
+90 s: the *proof*. For a worker, the proof is one whole run. The uptimes of several tasks never add
+up to a proof. If the spec neither has nor disables a health check, the image is assumed to have
+one.
 
 The bake begins when all tasks are up, so it overlaps Swarm's ``monitor``. It never ends before
 Swarm has finished the update. The proof counts from a task's start, or from the latest failure if
@@ -23,6 +24,7 @@ from bridge.decide.context import Context
 from bridge.decide.services.progress import RolloutProgress
 from bridge.decide.services.trials import time_on_aliased_version
 from bridge.decide.services.workers import min_seconds_of_normal_run, run_seconds_needed_for_proof
+from bridge.model.configuration.desired import DEFAULT_BAKE, Rollout
 from bridge.model.cycle.memory import TaskWatch
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import timestamp
@@ -37,6 +39,11 @@ class ProofDeadline:
 
     at: float = 0.0
     note: str = ""
+
+
+def short_bake_of(settings: Rollout) -> float:
+    """Return for how many seconds of a service's bake its other secrets wait."""
+    return min(settings.bake, DEFAULT_BAKE)
 
 
 def bake_ends_at(

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.bake import bake_ends_at, proof_deadline_of
+from bridge.decide.services.bake import bake_ends_at, proof_deadline_of, short_bake_of
 from bridge.decide.services.progress import (
     CLEAN_EXIT_MESSAGE,
     RolloutProgress,
@@ -36,7 +36,8 @@ class ServiceObservation:
         baked_at: The time at which both the bake and the proof are over. It is None until the
             service has converged, and after its ``verify`` probe has failed. It is infinite while
             the bridge waits for an answer from that probe or from Vault.
-        lacks_only_proof: Whether the bake is over, but the proof is still running.
+        is_past_short_bake: Whether Swarm's ``monitor`` and the short bake are over, but the
+            rest of the bake or the proof is still running.
         awaits: The reason and message for waiting longer than ``rollout.bake``; else None.
         refuted: The message of a failed ``verify`` probe; else empty.
         crashing: The message for ``Health.loop``; empty without a loop.
@@ -48,7 +49,7 @@ class ServiceObservation:
     watch: TaskWatch
     settled_at: float = inf
     baked_at: float | None = None
-    lacks_only_proof: bool = False
+    is_past_short_bake: bool = False
     verification: Verification | None = None
     awaits: tuple[Reason, str] | None = None
     refuted: str = ""
@@ -110,10 +111,13 @@ def observe_service(
     if candidates:  # the watch of any other service restarts in each cycle, and would never finish
         proof = proof_deadline_of(service, candidates, progress, watch, context)
         wake += (baked, proof.at) if baked < proof.at < inf else (baked,)
+        short = min(baked, max(watch.since + short_bake_of(context.rollout), observed.settled_at))
+        if short < baked:
+            wake += (short,)
         if proof.at > baked:
-            awaits = Reason.BAKING, proof.note
-            observed = replace(observed, awaits=awaits, lacks_only_proof=baked <= now < proof.at)
+            observed = replace(observed, awaits=(Reason.BAKING, proof.note))
             baked = proof.at
+        observed = replace(observed, is_past_short_bake=short <= now < baked)
     observed = replace(observed, baked_at=baked, wake=wake)
     if now < baked:
         return observed

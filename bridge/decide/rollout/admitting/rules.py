@@ -1,8 +1,8 @@
 """The admission rules, which choose the changes that share a service's next update.
 
 Say that `api` is baking on `db_v2` when `tls_v5` arrives. If `tls_v5` were sent now and `api`
-failed, Swarm would roll back to a spec with the unproven `db_v2`. So `tls_v5` waits until the bake
-is over. Each rule yields a hold for every change that must wait.
+failed, Swarm would roll back to a spec with the unproven `db_v2`. So `tls_v5` waits for the first
+seconds of the bake. Each rule yields a hold for every change that must wait.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     # restart the tasks twice more.
     is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
     needs_proof = is_try or is_on_alias
-    has_baked = rollout.baked or (rollout.observed.lacks_only_proof and not needs_proof)
+    has_baked = rollout.baked or (rollout.observed.is_past_short_bake and not needs_proof)
     baking = status.baked_at is not None and not has_baked
     return status.in_flight or baking or rollout.verdict_pending
 

@@ -26,6 +26,7 @@ from bridge.decide.rollout.judging.reverted import judge_reverted_rollouts
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations import placement
+from bridge.decide.services.bake import short_bake_of
 from bridge.decide.services.hung import (
     did_normal_worker_exit_stop_update,
     is_paused_without_failure,
@@ -286,24 +287,23 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
 def _exclude_already_baked_changes(
     rollout: ServiceRollout, changes: _Changes
 ) -> list[SecretChange]:
-    """Return ``changes`` without those that had finished their bake before the latest update.
+    """Return ``changes`` without those that were past the short bake before the latest update.
 
-    Say that `db_v2` has baked, but its rollout is still open because the health check needs longer
-    to prove it. The service then gets `tls_v5`, and fails. `tls_v5` is the likelier cause, so it is
-    rolled back first, and `db_v2` is left out. `db_v2` gets a verdict only if the service still
-    fails after that rollback.
+    Say that tasks have stayed up on `db_v2`, but its rollout is still open because of a long bake
+    or a slow health check. The service then gets `tls_v5`, and fails. `tls_v5` is the likelier
+    cause, so it is rolled back first, and `db_v2` is left out. `db_v2` gets a verdict only if the
+    service still fails after that rollback.
     """
     settings = rollout.context.rollout
     latest = max(rollout.status.changes, key=lambda change: change.record.index).record
-    has_proof = settings.health_proof_outlasts_bake(rollout.service.may_be_unhealthy_after)
+    whole_wait = settings.bake_and_proof_seconds(rollout.service.may_be_unhealthy_after)
     # A failed health check is what their proof was meant to detect, so it counts against them.
     tasks = rollout.observed.progress.starts.tasks
     was_stopped = any(task.exited_with_0 or task.was_unhealthy for task in tasks)
-    if latest.is_rollback or was_stopped or not has_proof:
+    if latest.is_rollback or was_stopped or whole_wait <= short_bake_of(settings):
         return list(changes)
-    return [
-        c for c in changes if parse_seconds(c.record.at) + settings.bake > parse_seconds(latest.at)
-    ]
+    since = parse_seconds(latest.at) - short_bake_of(settings)
+    return [change for change in changes if parse_seconds(change.record.at) > since]
 
 
 def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:

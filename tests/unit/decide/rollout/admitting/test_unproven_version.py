@@ -62,6 +62,15 @@ def test_another_secret_waits_until_a_version_has_proved_itself(back: bool) -> N
     assert sent(plan_for(db, key, "db_v2", "key_v1", at=3)) == [["key_v2"]]
 
 
+@pytest.mark.parametrize(("seconds", "expected"), [(29, []), (31, [["key_v2"]])])
+def test_another_secret_waits_only_for_the_start_of_a_long_bake(seconds, expected):
+    secrets = [*versions("db", GOOD, rolled("db_v1")), *versions("key", GOOD, {})]
+    service = service_of("api", "db_v2", "key_v1")
+    world = world_of({PATH: document(2), KEY: document(2)}, secrets, [service])
+    plan, _ = after(replace(BOTH, rollout=Rollout(bake=300.0)), world, *range(seconds + 1))
+    assert sent(plan) == expected
+
+
 def test_newer_version_of_the_candidate_takes_other_changes_along() -> None:
     """Otherwise, rotating one secret constantly would keep the others waiting."""
     db, key = versions("db", GOOD, rolled("db_v1"), {}), versions("key", GOOD, {})
