@@ -28,6 +28,7 @@ from bridge.apply.contents import (
 )
 from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
 from bridge.apply.field_record import FieldComparer
+from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import SecretRemover
@@ -52,9 +53,9 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
+from bridge.model.content.public_keys import write_keys
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -84,6 +85,7 @@ from bridge.model.versions.labels import (
     CONTENT_ORIGIN,
     FIELDS,
     FILE,
+    KEYS,
     REMADE,
     REPLACES,
     SAME_BUT_FOR_NEWLINE,
@@ -148,7 +150,6 @@ class Applier:
         clock: Monotonic seconds.
         writes: Continues slow Vault writes in the background. A later call of ``apply`` returns
             their outcomes.
-        secrets: The configured secrets. Those with one source are checked for damage together.
     """
 
     def __init__(
@@ -164,9 +165,7 @@ class Applier:
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
         rechecks: PeriodicLoginChecks | None = None,
-        secrets: Iterable[DesiredSecret] = (),
     ) -> None:
-        self._secrets_by_source = group_by_key((secret.source, secret) for secret in secrets)
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
         self._copies = SwarmWithLabelCopies(swarm, instance)
@@ -182,6 +181,7 @@ class Applier:
         self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
         self._remover = SecretRemover(swarm, instance=instance, read_swarm=read_swarm, clock=clock)
+        self.key_labeller = KeyLabeller(vault, swarm, clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
         self._switcher = AliasSwitcher(
@@ -354,13 +354,7 @@ class Applier:
             if error.reason == Reason.VERSION_DELETED:
                 return Outcome(action, Result.MOVED, str(error))
             raise
-        of_source = self._secrets_by_source.get(identity.source, ())
-        others = {
-            secret.name: secret.content for secret in of_source if secret.name != action.secret
-        }
-        version = RenderedVersion(
-            fields=fields, content=action.content, files=data, other_contents=others
-        )
+        version = RenderedVersion(fields=fields, content=action.content, files=data)
         comparer = ContentComparer(self._swarm, data)
         read = version_reader(self._vault)
         damage = assess_damage(
@@ -378,7 +372,7 @@ class Applier:
         if is_resync and (broken := broken_by_template(damage.flaws, fields)):
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
-        labels = {**action.labels, **lease_labels, **damage.labels}
+        labels = {**action.labels, **lease_labels, **damage.labels, KEYS: write_keys(version.keys)}
         return self._create_secrets_with_history_labels(action, version, labels, comparer, read)
 
     def _create_secrets_with_history_labels(

@@ -7,8 +7,7 @@ where the one in use passed that same test. So nothing is held that works in spi
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.apply.contents import FileContents
@@ -16,10 +15,11 @@ from bridge.apply.new_flaws import new_flaws, vanished_fields
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
-from bridge.model.content.certificates import certificate_flaws, halves_of_pairs, has_pem
+from bridge.model.content.certificates import certificate_flaws, has_pem, public_keys_in
 from bridge.model.content.fields import fields_as_strings
 from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
 from bridge.model.content.payload import Concealed, render_files
+from bridge.model.content.public_keys import NO_KEYS, KeysByFile, broken_halves
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import FLAWS, WARNED
@@ -51,27 +51,21 @@ class Damage:
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RenderedVersion:
-    """A version in Vault with the files of one secret.
-
-    Attributes:
-        other_contents: The content rules of the other secrets with this source, by name. A
-            certificate and its key may be two secrets.
-    """
+    """A version in Vault with the files of one secret."""
 
     fields: Fields = field(repr=False)
     content: Content
     files: FileContents
-    other_contents: Mapping[str, Content] = field(default_factory=dict)
 
-    def certificate_flaws(self, now: float, former: RenderedVersion | None = None) -> list[Flaw]:
-        """Return the flaws of its certificates and keys; ``former`` is the version in use."""
+    @property
+    def keys(self) -> KeysByFile | None:
+        """The public keys in its files; None if Docker completes one of them."""
         files = _without_docker_templates(self.files, self.content)
-        if not has_pem(files):
-            return []
-        former_files = {**former.files, **former.files_of_others()} if former else None
-        flaws = certificate_flaws(
-            files, now, sibling_files=self.files_of_others(), former=former_files
-        )
+        return public_keys_in(files) if len(files) == len(self.files) else None
+
+    def certificate_flaws(self, now: float) -> list[Flaw]:
+        """Return the flaws of its certificates and keys."""
+        flaws = certificate_flaws(_without_docker_templates(self.files, self.content), now)
         return [flaw for flaw in flaws if not self._is_intended(flaw, now)]
 
     def all_flaws(self, now: float) -> list[Flaw]:
@@ -83,15 +77,6 @@ class RenderedVersion:
         if flaw.sign != DamageSign.REFORMATTED or self.content.by_file[flaw.file].template is None:
             return False
         return flaw.sign not in _signs_in_fields(self.fields, now)
-
-    def files_of_others(self) -> FileContents:
-        """Return the files that the other secrets make of this version."""
-        files: dict[str, Concealed] = {}
-        for name, content in self.other_contents.items():
-            with suppress(ContentRefused):  # that secret reports it
-                rendered = render_files(self.fields, content)
-                files |= {f"{name}/{file}": data for file, data in rendered.items()}
-        return files
 
 
 def _without_docker_templates(files: FileContents, content: Content) -> FileContents:
@@ -118,72 +103,61 @@ def assess_damage(
     flaws = list(flaws_of(version.fields, version.content, version.files))
     held = vanished_fields(version.fields, version.content, predecessors, read)
     held += new_flaws(flaws, version.fields, predecessors, read, has_same_bytes)
-    if not has_pem(version.files):
-        return Damage(flaws=flaws, held=held)
-
     in_use = predecessors[-1] if predecessors else None
+    damage = Damage()
+    if has_pem(version.files):
+        damage = _damage_to_certificates(version, in_use, read, now, is_approved=is_approved)
+    held = [*held, *damage.held] or _broken_pairs(version, in_use)
+    return replace(damage, flaws=[*flaws, *damage.flaws], held=held)
+
+
+def _damage_to_certificates(
+    version: RenderedVersion,
+    in_use: SecretVersion | None,
+    read: ReadVersion,
+    now: float,
+    *,
+    is_approved: bool,
+) -> Damage:
+    found = version.certificate_flaws(now)
     former_fields = read_kv_fields(in_use, read) if in_use else None
     if in_use is None or former_fields is None:
-        found = version.certificate_flaws(now)
-        is_warned_of = bool(found) and not is_approved
-        return Damage(flaws=flaws + found, held=held, is_warned_of=is_warned_of)
+        return Damage(flaws=found, is_warned_of=bool(found) and not is_approved)
 
-    former = _rendered_as_in_use(version, in_use, former_fields)
-    found = version.certificate_flaws(now, former)
-    if former:
-        held += _flaws_that_hold(found, version, former, now)
+    if former := _rendered_as_in_use(version, in_use, former_fields):
+        held = _not_in_former_files(found, former.certificate_flaws(now))
     else:
         # Its files are unknown, since its template was another. Its fields and its label remain.
         known = _signs_in_fields(former_fields, now)
-        held += [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
+        held = [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
     was_approved = in_use.flaws is not None and not in_use.is_warned_of
     # A program that has been reading reformatted PEM gives no cause for a warning.
     is_serious = any(flaw.sign != DamageSign.REFORMATTED for flaw in found)
-    return Damage(flaws=flaws + found, held=held, is_warned_of=is_serious and not was_approved)
+    return Damage(flaws=found, held=held, is_warned_of=is_serious and not was_approved)
 
 
-def _flaws_that_hold(
-    flaws: Sequence[Flaw], version: RenderedVersion, former: RenderedVersion, now: float
-) -> list[Flaw]:
-    """Return those of ``flaws`` that are new, or else the halves of pairs that another holds."""
-    new = _not_in_former_files(flaws, former.certificate_flaws(now))
-    return new or list(_halves_left_alone(version, former, now))
+def _broken_pairs(version: RenderedVersion, in_use: SecretVersion | None) -> list[Flaw]:
+    """Return the flaws of a version that breaks a pair within its own secret.
 
-
-def _halves_left_alone(
-    version: RenderedVersion, former: RenderedVersion, now: float
-) -> Iterator[Flaw]:
-    """Yield a flaw for each certificate or key whose other half is in a secret that is held.
-
-    Services keep that secret's former file, so this one must not go ahead alone. An unchanged half
-    is held too: its next version is then still compared with the pair that services have.
+    No other version can mend that, so it is not even mirrored, and `render` cannot hand it out.
     """
-    for content in version.other_contents.values():
-        before = _render(former.fields, content)
-        halves = halves_of_pairs(former.files, before.files) if before else []
-        if before is None or not halves:
-            continue
-        after = _render(version.fields, content)
-        if after is None or _not_in_former_files(after.all_flaws(now), before.all_flaws(now)):
-            yield from (Flaw(sign=DamageSign.HALF_OF_PAIR, file=file) for file in halves)
-
-
-def _render(fields: Fields, content: Content) -> RenderedVersion | None:
-    """Return a version with its files; None if its content is refused."""
-    try:
-        return RenderedVersion(fields=fields, content=content, files=render_files(fields, content))
-    except ContentRefused:
-        return None
+    if in_use is None or not in_use.keys or (keys := version.keys) is None:
+        return []
+    after = {file: keys.get(file, NO_KEYS) for file in version.files}
+    return [Flaw(sign=sign, file=file) for file, sign in broken_halves(in_use.keys, after)]
 
 
 def _rendered_as_in_use(
     version: RenderedVersion, in_use: SecretVersion, fields: Fields
 ) -> RenderedVersion | None:
     """Return the version in use with its files; None if they were made by other rules."""
-    if in_use.shape not in ("", version.content.shape):
+    content = version.content
+    if in_use.shape not in ("", content.shape):
         return None
-    former = _render(fields, version.content)
-    return replace(former, other_contents=version.other_contents) if former else None
+    try:
+        return RenderedVersion(fields=fields, content=content, files=render_files(fields, content))
+    except ContentRefused:
+        return None
 
 
 def _not_in_former_files(flaws: Sequence[Flaw], former: Sequence[Flaw]) -> list[Flaw]:

@@ -201,8 +201,7 @@ def _check_value(
             yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
         else:
             message = f"the content of version {identity.version} of {source} was read, and fits"
-            others = {s.name: s.content for s in secrets.values() if s.name != secret.name}
-            flawed = damage.finding(where, secret, identity, content, files, others)
+            flawed = damage.finding(where, secret, identity, content, files)
             yield from check_for_unfilled_placeholders(where, secret.content, content.keys())
             yield flawed or Finding(Level.OK, where, message)
 

@@ -14,7 +14,7 @@ from bridge.decide.versions.damaged import reference_versions_for_damage_check
 from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.configuration.desired import Content, DesiredSecret
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.content.certificates import has_pem
 from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning
 from bridge.model.reasons import Reason
@@ -42,16 +42,9 @@ class DamageCheck:
         identity: Identity,
         fields: Mapping[str, object],
         files: FileContents,
-        other_contents: Mapping[str, Content] | None = None,
     ) -> Finding | None:
-        """Return the finding on a version's flaws; None if it has none worth a word.
-
-        Args:
-            other_contents: The content rules of the other secrets with this source, by name.
-        """
-        version = RenderedVersion(
-            fields=fields, content=secret.content, files=files, other_contents=other_contents or {}
-        )
+        """Return the finding on a version's flaws; None if it has none worth a word."""
+        version = RenderedVersion(fields=fields, content=secret.content, files=files)
         flaws = version.all_flaws(self._now)
         if secret.content.field is not None and not (flaws or has_pem(files)):
             return None  # any other content may have lost a field

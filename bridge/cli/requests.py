@@ -139,10 +139,11 @@ def _command_callback(
                     follow = partial(
                         _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
+                    halves = (each.secret for each in operator.expected if is_rollback)
                     outcome = _wait_for_all_requests(
                         options,
                         operator,
-                        dict.fromkeys((name, *arguments.get("more", ()))),
+                        dict.fromkeys((name, *arguments.get("more", ()), *halves)),
                         follow,
                         timeout,
                         is_rollback=is_rollback,
@@ -432,6 +433,8 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
     command counts as the newest version, and is set aside. Without `--to`, each further `rollback`
     goes back one value more. It warns of a version that was declared unused. It needs `--to` for
     such a version if Vault cannot be read, and always for a destroyed one. Needs only the swarm.
+
+    A certificate and its key go back together. An expired certificate is refused.
     """
     return operator.rollback(name, to, reason)
 

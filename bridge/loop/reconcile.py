@@ -131,7 +131,6 @@ class Reconciler:
             wiring.vault,
             CacheInvalidatingSwarm(wiring.swarm, self.observer.swarm.cache),
             instance=self._desired.instance,
-            secrets=self._desired.secrets,
             read_swarm=self.observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.renew_before_irreversible_write,
             whole=wiring.cancellation.with_grace_period,
@@ -319,6 +318,7 @@ class Reconciler:
             self._action_log.set_view(world.swarm)
             due = replace(cycle, plan=plan).plan_without_postponed_actions
             self._applier.update_label_copies(world.swarm, self._must_not_act)
+            self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)
             self._applier.field_names = FieldNames(cycle.resolved.desired, world.swarm)
             outcomes = self._applier.apply(due, self._must_not_act)
             self.observer.invalidate_cache_after_actions(outcomes)

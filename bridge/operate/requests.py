@@ -41,6 +41,7 @@ from bridge.decide.versions.commands import (
 from bridge.decide.versions.content_change import why_resync_is_impossible
 from bridge.decide.versions.damaged import damage_awaiting_approval
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
+from bridge.decide.versions.pairs import would_break_pair
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.advice.spelling import RequestChannel
@@ -71,6 +72,7 @@ from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.rollback import (
     choose_rollback_target,
+    rollback_targets_of_pair,
     target_may_be_revoked_error,
     with_alternative_rollback_target,
 )
@@ -297,11 +299,31 @@ class Operator:
         if is_unchecked and self._read_vault:
             lines.append(_warning_for_rollback_without_vault(name, request, fresh))
         lines += self._warnings_of_held_services(name, view)
-        identity = target.identity
+        return self._submit_rollback(request, target, view, lines)
+
+    def _submit_rollback(
+        self, request: OperatorRequest, target: SecretVersion, view: SwarmView, lines: list[str]
+    ) -> str:
+        """Write a rollback, and one for each other half of its pair; return the text to print."""
+        requests = {target.secret: request}
+        targets = rollback_targets_of_pair(target, view, self._clock())
+        for half in targets[1:]:
+            requests[half.secret] = self._build_request(
+                RequestCommand.ROLLBACK,
+                request.why,
+                to=half.identity.version,
+                secret=half.docker_name,
+                deletion=half.deletion.value,
+            )
+            lines.append(
+                f"{half.secret} makes a pair with it, and is rolled back too, to version"
+                f" {half.identity.version}. `resume` both to undo that."
+            )
         self.expected = [
-            ExpectedVersion(secret=name, version=identity.version, created=identity.created)
+            ExpectedVersion(secret=v.secret, version=v.identity.version, created=v.identity.created)
+            for v in targets
         ]
-        return self._submit_request(name, request, versions, view, "\n".join(lines))
+        return self._submit_requests(requests, view, "\n".join(lines))
 
     def _rollback_cutoff_for_vault_writes(
         self, fresh: VaultReadAnswer, unmirrored: Sequence[Identity], *, is_unchecked: bool
@@ -393,7 +415,7 @@ class Operator:
                 f" `vault-bridge approve {name} --outside-windows` lets it begin now."
             )
         reply = "\n".join((reply, *self._warnings_of_held_services(name, view)))
-        return self._submit_request(name, request, versions, view, reply)
+        return self._submit_requests({name: request}, view, reply)
 
     def _warnings_of_held_services(self, name: str, view: SwarmView) -> Iterator[str]:
         """Yield a sentence if services may not follow a command, since a restart may harm them."""
@@ -424,7 +446,7 @@ class Operator:
             return f"{versions[0].docker_name} has the configured content already: nothing changes."
         message = f"The current version of {name} will be recreated with the present configuration."
         request = self._build_request(RequestCommand.RESYNC, why, shape=secret.content.shape)
-        return self._submit_request(name, request, versions, view, message)
+        return self._submit_requests({name: request}, view, message)
 
     def approve(
         self, name: str, why: str, *, all_waves: bool = False, outside_windows: bool = False
@@ -447,12 +469,7 @@ class Operator:
                 name, all_waves=all_waves, outside_windows=outside_windows
             )
         view, fresh = self._read_vault_then_swarm(name)
-        # Without a limit it can mean nothing else, even if no poll has seen the value yet.
-        is_for_damage = (
-            is_plain
-            and self._desired.max_services is None
-            and self._may_have_damaged_version(name, view, fresh)
-        )
+        is_for_damage = is_plain and self._approves_damage(name, view, fresh)
         held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
         if is_plain and not (is_for_damage or restarts):
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
@@ -497,6 +514,19 @@ class Operator:
         ]
         return "\n".join((*lines, *unchecked, *warnings))
 
+    def _approves_damage(self, name: str, view: SwarmView, fresh: VaultReadAnswer) -> bool:
+        """Return whether a plain approval can only be for a value that is damaged, or no pair.
+
+        A pipeline may approve each write for ``max_services``, before it writes the other half.
+        """
+        has_no_limit = self._desired.max_services is None
+        if self._may_have_damaged_version(name, view, fresh):
+            return has_no_limit  # even if no poll has seen the value yet
+        newest = version_to_approve(view.versions_of(self._desired.instance, name))
+        if newest is None or not (has_no_limit or has_passed_limits(newest, view)):
+            return False
+        return would_break_pair(newest, view)
+
     def _services_awaiting_restart(
         self, name: str, view: SwarmView, fresh: VaultReadAnswer, *, is_plain: bool
     ) -> tuple[list[str], bool]:
@@ -513,6 +543,8 @@ class Operator:
         newest = None if is_unmirrored else version_to_approve(versions)
         held = services_awaiting_restart(secret, newest, self._desired, view)
         if not (held and is_plain) or damage_awaiting_approval(name, view):
+            return held, False
+        if newest and would_break_pair(newest, view):
             return held, False
         if self._desired.max_services is None:
             return held, True
@@ -642,7 +674,7 @@ class Operator:
                 f"\nThe bridge on {holder.host} has another configuration, and refuses if {name} is"
                 " still in it: let it read the new one (SIGHUP), and repeat this."
             )
-        return self._submit_request(name, request, versions, view, message)
+        return self._submit_requests({name: request}, view, message)
 
     def _nothing_to_forget_message(self, name: str, view: SwarmView) -> str:
         """Say that a secret has no versions. Raises ``NoSuchSecret`` if the name seems mistyped.
@@ -732,22 +764,21 @@ class Operator:
             **more,
         )
 
-    def _submit_request(
-        self,
-        name: str,
-        request: OperatorRequest,
-        versions: Sequence[SecretVersion],
-        view: SwarmView,
-        message: str,
+    def _submit_requests(
+        self, requests: Mapping[str, OperatorRequest], view: SwarmView, message: str
     ) -> str:
-        """Write a request in place of a pending one; return the text to print, with cautions."""
-        put = {
-            f"{REQUEST_PREFIX}{name}": merge_with_pending(
-                request, view.operator_requests.get(name)
-            ).write()
-        }
+        """Write each secret's request in place of a pending one; return the text, with cautions.
+
+        It is one write, so that no cycle sees only some of them.
+        """
+        put: dict[str, str] = {}
+        effects: list[str] = []
+        for name, request in requests.items():
+            merged = merge_with_pending(request, view.operator_requests.get(name))
+            put[f"{REQUEST_PREFIX}{name}"] = merged.write()
+            versions = self._versions_of_secret(view, name)
+            effects += command_warnings(name, request, versions, view, spelling=self._spelling)
         warnings = self._write_labels_and_pause_all_if_state_lost(view, put)
-        effects = command_warnings(name, request, versions, view, spelling=self._spelling)
         return self._format_reply(message, *effects, *warnings)
 
     def _write_labels_and_pause_all_if_state_lost(

@@ -14,6 +14,7 @@ from bridge.decide.versions.commands import (
     requested_rollback_target,
     rollback_argument_for,
 )
+from bridge.decide.versions.pairs import secrets_paired_with
 from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
 from bridge.model.reasons import Reason
@@ -21,6 +22,8 @@ from bridge.model.stored.requests import (
     OperatorRequest,
 )
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion
 from bridge.operate.refusal import RequestRefused
 
@@ -67,6 +70,67 @@ def choose_rollback_target(
     if target.deletion:
         request = replace(request, deletion=target.deletion.value)
     return request, target
+
+
+def rollback_targets_of_pair(
+    target: SecretVersion, swarm: SwarmView, now: float
+) -> list[SecretVersion]:
+    """Return a rollback's target, and then those of the other halves that must go along.
+
+    Raises:
+        RequestRefused: A certificate has expired, or no version of another half fits.
+    """
+    targets = [target]
+    # A key that goes along may in turn take a second certificate with it.
+    for chosen in targets:
+        _require_valid_certificate(chosen, swarm, now)
+        for name in sorted(secrets_paired_with(chosen, swarm) - {v.secret for v in targets}):
+            versions = swarm.versions_of(chosen.instance, name)
+            if half := _version_that_fits(chosen, versions):
+                targets.append(half)
+    return targets
+
+
+def _require_valid_certificate(version: SecretVersion, swarm: SwarmView, now: float) -> None:
+    if version.id in swarm.services_by_secret:
+        return  # to stay on it installs nothing
+    for keys in (version.keys or {}).values():
+        if keys.expires is not None and keys.expires < now:
+            raise RequestRefused(
+                f"the certificate in {version.docker_name} expired at {timestamp(keys.expires)}",
+                hint="write a valid certificate and its key to Vault",
+            )
+
+
+def _version_that_fits(
+    chosen: SecretVersion, versions: Sequence[SecretVersion]
+) -> SecretVersion | None:
+    """Return the version of another half to go back to; None if its newest fits, or may."""
+    usable = [version for version in versions if not version.is_gone]
+    newest = next((version for version in usable if not version.rolled_back), None)
+    if chosen.keys is None or newest is None or newest.keys is None:
+        return None
+    wanted = _public_keys_of(chosen)
+    fitting = [version for version in usable if wanted & _public_keys_of(version)]
+    if newest in fitting:
+        return None
+    fitting.sort(key=lambda v: (bool(v.deletion), v.has_failed, not v.counts_as_working_anywhere))
+    if not fitting:
+        raise RequestRefused(
+            f"no version of {newest.secret} in the swarm makes a pair with {chosen.docker_name}",
+            hint="write a certificate and its key to Vault",
+        )
+    # Only an operator who has named a deleted version gets one (I15).
+    if fitting[0].deletion and not chosen.deletion:
+        raise RequestRefused(
+            f"{chosen.docker_name} needs {fitting[0].docker_name}, which is deleted in Vault",
+            hint=hint_to_force_rollback(fitting[0]),
+        )
+    return fitting[0]
+
+
+def _public_keys_of(version: SecretVersion) -> set[str]:
+    return {key for in_file in (version.keys or {}).values() for key in in_file.public_keys}
 
 
 def with_alternative_rollback_target(

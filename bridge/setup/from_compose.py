@@ -17,7 +17,6 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import short_target
 from bridge.model.versions.names import MAX_NAME, is_named_like_hand_made_version, is_valid_alias
-from bridge.setup.pairs import certificate_and_key_pair_warnings
 from bridge.setup.redis import redis_warning
 from bridge.setup.stack_file import Stack, StackReference, StackSecret, require_resolved
 
@@ -91,7 +90,6 @@ def convert(
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
     result.notes += _redis_warnings(stack, used)
     result.notes += _worker_warnings(stack, used)
-    result.notes += certificate_and_key_pair_warnings(stack, used)
     return result
 
 

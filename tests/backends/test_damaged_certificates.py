@@ -206,7 +206,7 @@ def test_the_systems_bundle_and_the_largest_value_are_not_held(lab):
     largest = (NEW.cert + NEW.key + bundle * (MAX_BYTES // len(bundle))).ljust(MAX_BYTES, "\n")
     watch_for_leaks(lab, NEW.key, bundle)
     lab.secret("pem", {})
-    for version, value in enumerate((OLD.cert + OLD.key, bundle, largest), 1):
+    for version, value in enumerate((bundle, OLD.cert + OLD.key, largest), 1):
         lab.vault.write(lab.mount, "pem", password=value)
         for command in (("check", "--values"), ("sync",), ("status",)):
             output = words(lab.run(*command))

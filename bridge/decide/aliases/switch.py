@@ -9,7 +9,9 @@ service's spec names `db`, so the switch waits until the rollout has moved all s
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 
+from bridge.decide.aliases.pairs import without_switches_that_break_pairs
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.decision import (
     EMPTY_DECISION,
@@ -50,10 +52,11 @@ def plan_alias_switches(
     targets: Sequence[SecretTarget], services: RolloutDecision, context: Context
 ) -> Decision:
     """Return the alias switches to do now, and a hold for each secret whose switch has to wait."""
-    actions = (action for chain in services.decision.chains for action in chain)
+    actions = chain.from_iterable(services.decision.chains)
     # Waking an updater replaces the previous spec too, so the switch need not write that label.
     updated = {a.service_id for a in actions if isinstance(a, RollService | WakeUpdater)}
     decisions = [Decision(notices=tuple(_former_alias_warnings(targets, context)))]
+    switches: dict[str, Decision] = {}
     for target in targets:
         if target.secret.aliases:
             decisions.append(
@@ -72,11 +75,14 @@ def plan_alias_switches(
                 rollout.service.id: rollout for rollout in services.users[target.secret.name]
             }
             switch = _AliasSwitch(target, aliases, aliases.due, rollouts, context)
-            decisions.append(switch.decide(updated))
+            switches[target.secret.name] = switch.decide(updated)
         elif hold := _outdated_alias_hold(target, aliases, services, context):
             decisions.append(Decision(holds=(hold,)))
         decisions.append(Decision(holds=tuple(_holds_for_interrupted_rollouts(target, context))))
-    return merge_decisions(decisions)
+    if switches:
+        holds = merge_decisions((*decisions, *switches.values(), services.decision)).holds
+        switches = without_switches_that_break_pairs(switches, targets, services, holds, context)
+    return merge_decisions((*decisions, *switches.values()))
 
 
 def _aliases_missing_from_version_label(version: SecretVersion, swarm: SwarmView) -> dict[str, str]:

@@ -1,17 +1,18 @@
 """Find the other KV paths of a service, to be read before it gets a new version.
 
-A certificate and its key may be written to two paths at once, and be polled half a minute apart.
-A service that got only one of the two new values would fail.
+A user and a password may be written to two paths at once, and be polled half a minute apart. A
+service that got only one of the two would fail. Half of a pair would be reported as held.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Unreadable
@@ -47,36 +48,36 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
     """
     paths: set[Source] = set()
     delay = 0.0
-    for *_, action in plan.chains:
-        if not isinstance(action, RollService):
-            continue
-        versions = list(_current_kv_versions(action, context))
+    for service_id, new_versions in _due_updates(plan, context):
+        versions = [version for version in new_versions if _is_current_in_kv(version, context)]
         if not versions:
             continue
         complete_at = max(_deadline_for_related_writes(version, context) for version in versions)
         changed = {version.identity.source for version in versions}
-        for path in _kv_paths_of_service(action.service_id, context) - changed:
+        for path in _kv_paths_of_service(service_id, context) - changed:
             if context.vault.queried_at(path) < complete_at and _is_path_responsive(path, context):
                 paths.add(path)
                 delay = max(delay, min(complete_at - context.now, SAME_CHANGE_WINDOW))
     return RelatedPaths(frozenset(paths), delay)
 
 
-def _current_kv_versions(update: RollService, context: Context) -> Iterator[SecretVersion]:
-    """Yield each version that an update gives to a service, if it is its KV path's current version.
+def _due_updates(plan: Plan, context: Context) -> Iterator[tuple[str, Iterable[SecretVersion]]]:
+    """Yield the id and the new versions of each service that is updated, or lacks half a pair."""
+    swarm = context.swarm
+    for *_, action in plan.chains:
+        if isinstance(action, RollService):
+            versions = (swarm.version_by_id.get(swap.to_id) for swap in action.swaps)
+            yield action.service_id, filter(None, versions)
+    for hold in plan.holds:
+        if hold.reason == Reason.CONTENT_DAMAGED and hold.service in swarm.service_by_name:
+            newest = swarm.versions_of(context.instance, hold.secret)[:1]
+            yield swarm.service_by_name[hold.service].id, newest
 
-    An older version means a rollback, which must not wait for the reads of other paths.
-    """
-    for swap in update.swaps:
-        version = context.swarm.version_by_id.get(swap.to_id)
-        first_seen = context.memory.first_observed.get(version.secret) if version else None
-        if (
-            version
-            and first_seen
-            and first_seen[0] == version.identity
-            and not first_seen[0].source.leased
-        ):
-            yield version
+
+def _is_current_in_kv(version: SecretVersion, context: Context) -> bool:
+    """Return whether it is its path's current version. A rollback waits for no other path."""
+    identity, _ = context.memory.first_observed.get(version.secret, (None, None))
+    return identity == version.identity and not version.identity.source.leased
 
 
 def _deadline_for_related_writes(version: SecretVersion, context: Context) -> float:

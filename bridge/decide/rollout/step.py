@@ -9,6 +9,7 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.rollout.admitting.admission import admit_changes
 from bridge.decide.rollout.admitting.deploys import coordinate_alias_switch
+from bridge.decide.rollout.admitting.pairs import hold_changes_that_break_pairs
 from bridge.decide.rollout.admitting.waves import hold_later_waves
 from bridge.decide.rollout.assessing.proof import partly_proved_version
 from bridge.decide.rollout.assessing.status import assess_service
@@ -93,6 +94,8 @@ def plan_rollouts(
         hold_if_spec_has_removed_secret(rollout)
         report_failing_service_with_held_update(rollout)
     aliases = _coordinate_alias_switches(targets, users, context)
+    for rollout in rollouts:
+        hold_changes_that_break_pairs(rollout)  # last, since any step may have held one half (I18)
     updates = Decision(chains=schedule_updates(rollouts, context))
     gap_marks = []
     for rollout in rollouts:

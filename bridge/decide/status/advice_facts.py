@@ -79,6 +79,8 @@ def advice_facts(row: StatusRow, swarm: SwarmView) -> AdviceFacts:
     approvals = set(_futile_approve_commands(target, swarm)) if is_gated else set()
     if any(hold.reason == Reason.RESTART_UNSAFE for hold in row.holds_except_routine_waits()):
         approvals.discard("approve")
+    if any(hold.reason == Reason.CONTENT_DAMAGED for hold in row.holds_except_routine_waits()):
+        approvals.discard("approve")
     if target.hold and target.hold.reason == Reason.CONTENT_DAMAGED:
         approvals.discard("approve")
         if target.current and rollback_requested_after_write(target.current, target.versions):

@@ -36,7 +36,8 @@ def approval_of_waiting_version(
         terms, newest, versions, swarm
     ):
         return None
-    if newest.has_any_rollout and not (terms.all_waves or terms.outside_windows or terms.restarts):
+    has_options = terms.all_waves or terms.outside_windows or terms.restarts or terms.damaged
+    if newest.has_any_rollout and not has_options:
         return None  # ``limits`` stop no rollout half-way
     return replace(terms, version=newest.identity.version, created=newest.identity.created)
 
@@ -154,6 +155,8 @@ def _is_approval_unneeded(
 ) -> bool:
     if approval.restarts or not version.is_rollout_complete:
         return False
+    if approval.damaged and any(each.keys for each in versions):
+        return False  # an alias, or a service that a deploy puts back, may still have the pair
     # Limits and waves let a good version pass. Windows still hold it, and its aliases.
     if not approval.outside_windows:
         return True

@@ -38,11 +38,11 @@ class DamageSign(Enum):
         "has an OpenSSH key that ssh refuses: it must begin the file, have no CRLF, and end with a"
         " newline (write it as `FIELD=@file`, since `$(cat file)` drops that newline)"
     )
-    MISMATCHED = "has a certificate that does not fit the private key beside it"
-    KEY_MISMATCHED = "has a private key that does not fit the certificate beside it"
+    MISMATCHED = "has a first certificate that does not fit the private key beside it"
+    KEY_MISMATCHED = "has a private key that does not fit the first certificate beside it"
+    NO_CERTIFICATE = "no longer has a certificate for the private key beside it"
+    NO_KEY = "no longer has a readable private key for the certificate beside it"
     EXPIRED = "has a certificate that has expired"
-    KEY_EXPIRED = "has the private key of a certificate that has expired"
-    HALF_OF_PAIR = "is half of a pair of certificate and key whose other half is held"
 
 
 BROKEN_PEM = frozenset(

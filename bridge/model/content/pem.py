@@ -79,7 +79,7 @@ def read_blocks(data: bytes) -> list[Block]:
     if b"BEGIN" not in data and b"END" not in data:
         return blocks
     data = _COMMENT.sub(b"#", data)
-    is_pem_file = bool(_PEM_FILE_START.match(data, _end_of_leading_text(data)))
+    is_pem_file = begins_with_block(data)
     if not is_pem_file:
         data = _unfold(data)
     markers = list(_MARKER.finditer(data))[::-1]
@@ -91,6 +91,12 @@ def read_blocks(data: bytes) -> list[Block]:
         elif _is_remainder_of_block(marker, is_pem_file=is_pem_file):
             blocks.append(Block(marker[2], sign=DamageSign.UNREADABLE))
     return blocks
+
+
+def begins_with_block(data: bytes) -> bool:
+    """Return whether this is a PEM file, and not one in which blocks are embedded."""
+    data = _COMMENT.sub(b"#", data)
+    return bool(_PEM_FILE_START.match(data, _end_of_leading_text(data)))
 
 
 def _end_of_leading_text(data: bytes) -> int:

@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakValueDictionary
 
+from bridge.model.content.public_keys import KeysByFile, read_keys
 from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.content_origin import ContentOrigin
@@ -47,6 +48,7 @@ from bridge.model.versions.labels import (
     FILE,
     FLAWS,
     GOOD,
+    KEYS,
     OPERATOR_REQUEST,
     QUARANTINE,
     REMADE,
@@ -124,6 +126,7 @@ class SecretVersion:
         dated: The content dates from its label, if it has one: see ``content_dates``.
         fields: The record of its fields; None if it was issued, adopted, or mirrored by a release
             without that label.
+        keys: The public keys in its files; None if unknown, or if it was issued.
         flaws: The signs of damage with which it was mirrored, as a message.
         is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
@@ -172,6 +175,7 @@ class SecretVersion:
     alike: frozenset[str] = frozenset()
     dated: ContentDates | None = None
     fields: FieldRecord | None = None
+    keys: KeysByFile | None = None
     flaws: str | None = None
     is_warned_of: bool = False
     aliased: str = ""
@@ -817,6 +821,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
         dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
         fields=FieldRecord.read(labels.get(FIELDS, "")),
+        keys=read_keys(labels.get(KEYS, "")),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
         aliased=labels.get(ALIASED, ""),

@@ -23,6 +23,7 @@ from typing import NamedTuple, TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import wildcard_adopt_names
+from bridge.model.content.public_keys import lone_halves
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.hand_made import hand_made_names_in
 from bridge.model.stored.secret_version import SecretVersion
@@ -396,6 +397,7 @@ def _keys_mentioned_by_version(version: SecretVersion) -> Iterator[Key]:
     for deploy in version.deploys.values():
         yield docker_name_key(deploy.named)
     yield from (("credential", tie) for tie in version.credential_keys)
+    yield from (("public key", key) for key in lone_halves(version.keys))
     if version.leased and not source.has_lease:
         yield "role", (source.namespace, source.mount, version.leased.role)
 

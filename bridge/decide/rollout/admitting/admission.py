@@ -14,6 +14,10 @@ from collections.abc import Iterator, Sequence
 from bridge.decide.context import Context
 from bridge.decide.rollout.admitting.case import AdmissionInput, counts_towards_max_services
 from bridge.decide.rollout.admitting.gates import ADMISSION_GATES
+from bridge.decide.rollout.admitting.pairs import (
+    hold_changes_that_break_pairs,
+    without_holds_on_other_halves,
+)
 from bridge.decide.rollout.admitting.rules import ADMISSION_RULES
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
@@ -124,9 +128,10 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
 def _apply_gates_and_rules(case: AdmissionInput) -> None:
     rollout, context = case.rollout, case.context
     rollout.defer_changes(_first_gate_hold_for_each_change(case))
+    hold_changes_that_break_pairs(rollout)  # or others would wait for the turn of a lone half
     for rule in ADMISSION_RULES:
         if rollout.ready:
-            rollout.defer_changes(rule(case))
+            rollout.defer_changes(without_holds_on_other_halves(rollout, rule(case)))
     rollout.defer_changes(hold_to_retry_secrets_together(rollout))
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.

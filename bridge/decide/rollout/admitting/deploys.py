@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bridge.decide.rollout.admitting.pairs import without_holds_on_other_halves
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
@@ -147,9 +148,8 @@ def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
     # and a wait for this update's bake.
     others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
     held = (other for other in others if not is_exempt_from(Gate.SOLO_UPDATE, other))
-    rollout.defer_changes(
-        [other.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for other in held]
-    )
+    holds = (other.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for other in held)
+    rollout.defer_changes(without_holds_on_other_halves(rollout, holds))
 
 
 def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:

@@ -42,9 +42,9 @@ def test_a_certificate_and_then_its_key_end_in_one_rollout():
 def test_two_secrets_of_one_path_are_judged_together():
     secrets = entry("cert", "tls"), entry("key", "tls"), entry("ca", "tls")
     bench = Operated(*secrets, tls={"cert": OLD.cert, "key": OLD.key, "ca": ISSUER.cert})
-    for fields in ({"cert": NEW.cert}, {"key": THIRD.key}):
+    for fields, of_key in (({"cert": NEW.cert}, SOUND), ({"key": THIRD.key}, HELD)):
         bench.rotate("tls", **fields)
-        assert [shown(bench, secret.name) for secret in secrets] == [HELD, HELD, SOUND]
+        assert [shown(bench, secret.name) for secret in secrets] == [HELD, of_key, SOUND]
     bench.rotate("tls", key=NEW.key)
     pairs = {frozenset(spec) - {ISSUER.cert} for spec in bench.specs}
     assert pairs == {frozenset((pair.cert, pair.key)) for pair in (OLD, NEW)}
@@ -66,22 +66,23 @@ def test_an_approval_accepts_it_and_ends_the_warning():
 
 
 def test_a_flaw_of_the_version_in_use_is_only_warned_of_but_another_is_held():
-    bench = serving(cert=NEW.cert)
+    bench = serving(EXPIRED.cert, EXPIRED.key)
     assert shown(bench) == WARNED
-    bench.rotate("tls", cert=THIRD.cert)
-    assert (shown(bench), bench.values) == (WARNED, [THIRD.cert + OLD.key])
+    chain = EXPIRED.cert + ISSUER.cert
+    bench.rotate("tls", cert=chain)
+    assert (shown(bench), bench.values) == (WARNED, [chain + EXPIRED.key])
     bench.rotate("tls", cert=THIRD.cert[:300] + "\n")
     assert shown(bench) == HELD
 
 
 def test_without_a_readable_predecessor_it_is_only_warned_of():
     bench = serving()
-    bench.vault.put("tls", {"cert": NEW.cert, "key": OLD.key})
+    bench.vault.put("tls", {"cert": EXPIRED.cert, "key": EXPIRED.key})
     bench.vault.delete("tls", 1)
     bench.settle()
-    assert (shown(bench), bench.values) == (WARNED, [NEW.cert + OLD.key])
+    assert (shown(bench), bench.values) == (WARNED, [EXPIRED.cert + EXPIRED.key])
     status = build_status_documents(bench.desired, bench.look_at_all(), bench.plan)
-    assert "does not fit the private key" in status.documents["secrets/tls"].summary  # for `wait`
+    assert "has expired" in status.documents["secrets/tls"].summary  # for `wait`
 
 
 @pytest.mark.parametrize("is_resync", [False, True])
@@ -98,7 +99,7 @@ def test_a_new_template_that_breaks_the_file_is_not_rolled_out(is_resync):
 
 
 def test_a_template_may_escape_the_lines_but_a_writer_may_not():
-    bench = serving()
+    bench = Operated(tls("{{ key }}"), tls={"key": OLD.key})
     bench.rotate("tls", key=OLD.key.replace("\n", "\\n"))
     assert shown(bench) == HELD
     bench.configure(secrets=(tls("{{ key | replace('\\n', '\\\\n') }}"),))

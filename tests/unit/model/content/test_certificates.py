@@ -15,9 +15,10 @@ import pytest
 import yaml
 from cryptography.hazmat.primitives import serialization
 
-from bridge.model.content.certificates import certificate_flaws
+from bridge.model.content.certificates import certificate_flaws, public_keys_in
 from bridge.model.content.flaws import DamageSign, describe_flaws
 from bridge.model.content.payload import MAX_BYTES, Concealed, dotenv
+from bridge.model.content.public_keys import NO_KEYS, broken_halves, read_keys, write_keys
 from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, ROOT, THIRD, make_pair
 
 EXPIRED_CA = make_pair("former root", ca=True, days=-1)
@@ -30,8 +31,14 @@ def as_files(texts):
     return {str(number): Concealed(text.encode()) for number, text in enumerate(texts)}
 
 
-def signs(*texts, former=()):
-    flaws = certificate_flaws(as_files(texts), time.time(), former=as_files(former))
+def breaks_pair(former, texts):
+    """Return whether files that replace the former ones break a pair, going by their labels."""
+    before, after = (read_keys(write_keys(public_keys_in(as_files(t)))) for t in (former, texts))
+    return any(broken_halves(before, dict.fromkeys(as_files(texts), NO_KEYS) | after))
+
+
+def signs(*texts):
+    flaws = certificate_flaws(as_files(texts), time.time())
     message = describe_flaws(flaws)
     assert not any(line[:12] in message for text in texts for line in text.split() if line[50:])
     return {flaw.sign for flaw in flaws}
@@ -44,11 +51,11 @@ def with_unknown_algorithm(pem):
     return f"{begin}\n{base64.encodebytes(der).decode()}{end}\n"
 
 
-def test_the_order_makes_no_difference():
+def test_only_the_first_certificate_of_a_file_makes_a_pair():
     for parts in itertools.permutations((CERT, KEY, ISSUER.cert, EXPIRED_CA.cert)):
         assert signs("".join(parts)) == signs(*parts) == set()
-        stale = [OLD.key if part == KEY else part for part in parts]
-        assert signs("".join(stale)) == signs(*stale) == {DamageSign.MISMATCHED}
+        leads = next(part for part in parts if part != KEY) == CERT
+        assert breaks_pair([OLD.cert + OLD.key], ["".join(parts)]) != leads
 
 
 SOUND = {
@@ -109,7 +116,9 @@ SPELLINGS = {
 @pytest.mark.parametrize("spell", SPELLINGS.values(), ids=SPELLINGS)
 def test_each_spelling_is_read_and_judged(spell):
     assert signs(spell(CERT + CHAIN), spell(KEY)) == set()
-    assert signs(spell(CERT + CHAIN), spell(OLD.key)) == {DamageSign.MISMATCHED}
+    former = spell(OLD.cert + CHAIN), spell(OLD.key)
+    assert not breaks_pair(former, (spell(CERT + CHAIN), spell(KEY)))
+    assert breaks_pair(former, (spell(CERT + CHAIN), spell(OLD.key)))
     assert signs(spell(EXPIRED.cert + EXPIRED.key)) == {DamageSign.EXPIRED}
     assert signs(spell("".join(LINES[:3] + LINES[4:]))) == {DamageSign.UNREADABLE}
     assert DamageSign.JOINED in signs(spell(CERT.strip() + CHAIN))
@@ -118,9 +127,10 @@ def test_each_spelling_is_read_and_judged(spell):
 @pytest.mark.parametrize("style", ["'", '"'])
 def test_yaml_may_fold_a_line_anywhere(style):
     for width in range(5, 90):
-        for key, expected in ((KEY, set()), (OLD.key, {DamageSign.MISMATCHED})):
+        for key, expected in ((KEY, False), (OLD.key, True)):
             text = yaml.dump({"a": CERT + CHAIN, "b": key}, default_style=style, width=width)
-            assert signs(text) == expected, width
+            assert signs(text) == set(), width
+            assert breaks_pair([OLD.cert + OLD.key], [text]) == expected, width
 
 
 @pytest.mark.parametrize("preamble", ["subject=CN = peer\n", "Bag Attributes\n    name: a\n"])
@@ -205,7 +215,10 @@ def test_openssl_reads_the_pem_files_that_pass(name, tmp_path):
 
 
 def test_one_bad_pair_among_several_is_found():
-    assert signs(CERT, KEY, THIRD.cert, OLD.key) == {DamageSign.MISMATCHED}
+    former = CERT, KEY, OLD.cert, OLD.key
+    assert breaks_pair(former, (CERT, KEY, THIRD.cert, OLD.key))
+    assert breaks_pair([json.dumps(former)], [json.dumps((CERT, KEY, THIRD.cert, OLD.key))])
+    assert not breaks_pair([json.dumps(former)], [json.dumps((ROOT.cert, *former[::-1]))])
     assert signs(CERT, KEY, EXPIRED.cert, EXPIRED.key) == {DamageSign.EXPIRED}
 
 
@@ -215,16 +228,22 @@ def test_an_expired_certificate_is_found_without_its_key():
 
 def test_the_former_version_shows_which_certificate_needs_a_key():
     former = SELF_SIGNED.cert, SELF_SIGNED.key
-    assert signs(NEXT_SELF_SIGNED.cert, SELF_SIGNED.key, former=former) == {DamageSign.MISMATCHED}
-    assert signs(SELF_SIGNED.cert, NEXT_SELF_SIGNED.key, former=former) == {DamageSign.MISMATCHED}
-    assert signs(NEXT_SELF_SIGNED.cert, NEXT_SELF_SIGNED.key, former=former) == set()
-    assert signs(SELF_SIGNED.cert + ROOT.cert, SELF_SIGNED.key + KEY, former=former) == set()
-    assert signs(ROOT.cert, KEY, former=(ISSUER.cert, OLD.key)) == set()
+    assert breaks_pair(former, (NEXT_SELF_SIGNED.cert, SELF_SIGNED.key))
+    assert breaks_pair(former, (SELF_SIGNED.cert, NEXT_SELF_SIGNED.key))
+    assert not breaks_pair(former, (NEXT_SELF_SIGNED.cert, NEXT_SELF_SIGNED.key))
+    assert not breaks_pair(former, (SELF_SIGNED.cert + ROOT.cert, SELF_SIGNED.key + KEY))
+    assert not breaks_pair((ISSUER.cert, OLD.key), (ROOT.cert, KEY))
     with_copy = *former, SELF_SIGNED.cert
-    for trusted in (ROOT.cert, SELF_SIGNED.cert):
-        assert signs(CERT, KEY, trusted, former=with_copy) == set()
-    former = OLD.cert, OLD.key, OLD.cert + CHAIN
-    assert signs(CERT, KEY, OLD.cert + CHAIN, former=former) == {DamageSign.MISMATCHED}
+    assert not breaks_pair(with_copy, (CERT, KEY, ROOT.cert))
+    # Nothing says which of the two certificates the server reads.
+    assert breaks_pair(with_copy, (CERT, KEY, SELF_SIGNED.cert))
+    assert breaks_pair(with_copy, (CERT, SELF_SIGNED.key, SELF_SIGNED.cert))
+    assert breaks_pair((OLD.cert, OLD.key, OLD.cert + CHAIN), (CERT, KEY, OLD.cert + CHAIN))
+
+
+@pytest.mark.parametrize("text", ["null", "", "[]", '{"": {}}'])
+def test_a_damaged_label_says_nothing_of_keys(text):
+    assert read_keys(text) is None
 
 
 def test_the_systems_bundle_passes():
@@ -233,7 +252,7 @@ def test_the_systems_bundle_passes():
         pytest.skip("no CA bundle")
     text = bundle.read_text()
     assert signs(text) == signs(text, KEY) == signs(text, CERT, KEY) == set()
-    assert signs(text, CERT, OLD.key) == {DamageSign.MISMATCHED}
+    assert breaks_pair((text, OLD.cert, OLD.key), (text, CERT, OLD.key))
 
 
 @pytest.mark.parametrize(

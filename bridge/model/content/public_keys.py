@@ -1,0 +1,103 @@
+"""The label that says which certificates and private keys the files of a version have.
+
+A certificate and a private key are a *pair* if they have the same public key. The label holds
+digests of public keys and the ends of certificates, all of which any client of the server sees.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass
+from typing import TypeVar
+
+from bridge.errors import PARSE_ERRORS
+from bridge.model.content.flaws import DamageSign
+
+_File = TypeVar("_File")
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class FileKeys:
+    """The public keys in one file, as SHA-256 digests. The attributes' names are the label's keys.
+
+    Attributes:
+        certificates: Those of the certificates that a server would present. In a PEM file that is
+            only the first.
+        private_keys: Those of the private keys that can be read.
+        expires: When the last of those certificates ends, seconds since the epoch; None for a
+            bundle of CAs, which outlives its first.
+    """
+
+    certificates: tuple[str, ...] = ()
+    private_keys: tuple[str, ...] = ()
+    expires: float | None = None
+    is_self_signed: bool = False
+
+    @property
+    def public_keys(self) -> set[str]:
+        """The public keys of both kinds."""
+        return {*self.certificates, *self.private_keys}
+
+
+NO_KEYS = FileKeys()
+
+KeysByFile = Mapping[str, FileKeys]
+"""The keys of a version. Files without a certificate or private key are left out."""
+
+
+def write_keys(keys: KeysByFile | None) -> str:
+    """Serialise a version's label ``keys``. None says that its files cannot be judged."""
+    label = None if keys is None else {file: asdict(in_file) for file, in_file in keys.items()}
+    return json.dumps(label, separators=(",", ":"))
+
+
+def read_keys(text: str) -> KeysByFile | None:
+    """Parse a version's label ``keys``; return None if it is damaged, or says nothing."""
+    try:
+        return {
+            file: FileKeys(
+                certificates=tuple(map(str, raw["certificates"])),
+                private_keys=tuple(map(str, raw["private_keys"])),
+                expires=None if raw["expires"] is None else float(raw["expires"]),
+                is_self_signed=bool(raw["is_self_signed"]),
+            )
+            for file, raw in json.loads(text).items()
+        }
+    except PARSE_ERRORS:
+        return None
+
+
+def paired_keys(files: Mapping[_File, FileKeys]) -> set[str]:
+    """Return the public keys for which the files have both a certificate and a private key."""
+    certified = {key for in_file in files.values() for key in in_file.certificates}
+    return certified.intersection(key for f in files.values() for key in f.private_keys)
+
+
+def lone_halves(keys: KeysByFile | None) -> set[str]:
+    """Return the public keys of a version that has no pair of its own: another secret may fit."""
+    if not keys or paired_keys(keys):
+        return set()
+    return {key for in_file in keys.values() for key in in_file.public_keys}
+
+
+def broken_halves(
+    before: Mapping[_File, FileKeys], after: Mapping[_File, FileKeys]
+) -> Iterator[tuple[_File, DamageSign]]:
+    """Yield each file that had half of a pair, and has none after a change.
+
+    Each file counts by itself, since nothing says which of `cert.pem` and `fullchain.pem` a server
+    reads. A file that ``after`` lacks is no longer needed.
+    """
+    fitted, fitting = paired_keys(before), paired_keys(after)
+    for file, old in before.items():
+        new = after.get(file)
+        if new is None:
+            continue
+        if len(fitting.intersection(new.private_keys)) < len(fitted.intersection(old.private_keys)):
+            yield file, DamageSign.KEY_MISMATCHED if new.private_keys else DamageSign.NO_KEY
+        is_replaced = bool(fitting) and old.public_keys.isdisjoint(new.public_keys | fitting)
+        if old.is_self_signed and new.certificates and is_replaced:
+            continue  # a file `ca` had a copy of it, and now has the CA of the new pair
+        if len(fitting.intersection(new.certificates)) < len(fitted.intersection(old.certificates)):
+            yield file, DamageSign.MISMATCHED if new.certificates else DamageSign.NO_CERTIFICATE
