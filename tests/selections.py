@@ -84,6 +84,8 @@ SLOW_UNIT_TESTS = frozenset(
         # Counting bytecode instructions makes the code several times slower.
         "config/test_reading_growth.py",
         "test_growth.py",
+        # Each case runs whole cycles, which cover the branches of the rule.
+        "decide/versions/test_pairs.py",
         # They start the program again and again.
         "cli/test_completion.py",
         "test_forks.py",

@@ -62,6 +62,7 @@ delivery() {
 	need ssh openssh-client
 	need /usr/sbin/sshd openssh-server
 	need /usr/sbin/haproxy haproxy
+	need nginx nginx-light
 	need docker-registry docker-registry
 	need prometheus prometheus
 	need /usr/sbin/debootstrap debootstrap
