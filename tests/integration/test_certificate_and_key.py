@@ -52,7 +52,10 @@ def test_no_request_fails_while_the_key_is_late(lab, paths, late):
     load = Load(nginx, partial(accepts, lab, nginx, context=client, name="www.example.net"), 0.2)
     try:
         lab.start()
-        output = wait("cert", write("cert", NEW.cert + ISSUER.cert), Exit.HELD)
+        version = write("cert", NEW.cert + ISSUER.cert)
+        # `wait` fails at once if the bridge has yet to publish its first status.
+        eventually(lambda: "nothing mirrors" not in wait("cert", version, None))
+        output = wait("cert", version, Exit.HELD)
         assert "does not fit" in output
         assert "may be revoked" not in output
         time.sleep(late)
