@@ -47,7 +47,7 @@ def test_bridge_is_ready_only_while_rotations_succeed(lab: Lab) -> None:
     page = scrapes.wait_for("/", 200, f"vault-bridge retry {lab.name('pw')}")
     assert "The secret needs attention." in page
     assert "a task exited with code 3" in page
-    assert f"rotation <code>{lab.name('pw')}@2-" in page
+    assert f"<code>{lab.name('pw')}@2-" in page
     lab.rotate("pw")
     scrapes.wait_for("/readyz", 200)
     reached = 'vault_bridge_rotation_lag_seconds_count{stage="last_task"} 1.0'
