@@ -21,6 +21,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 
 _MAX_VERSIONS_COMPARED = 10
+_MAX_FILES_COMPARED = 10
+"""The number of changed files that the engine compares each with each."""
 
 
 class FieldComparer:
@@ -34,15 +36,32 @@ class FieldComparer:
         read: ReadVersion,
     ) -> None:
         self._action = action
-        self._values = _comparable_values(fields)
+        content = action.content
+        self._safe_names = set() if content.every_field else set(fields_used(content) or ())
+        for version in action.earlier_content.versions:
+            if version.fields:
+                self._safe_names.update(version.fields.dates, version.fields.unread)
+        self._values = self._with_safe_names(fields)
         self._files = files
         self._read = read
         self._names_by_file: dict[str, tuple[str, ...]] = {}
-        for file, content in action.content.by_file.items():
-            used = fields_used(content)
-            self._names_by_file[file] = tuple(
-                sorted(fields if used is None else used & set(fields))
-            )
+        named = self._values.keys() & fields.keys()
+        for file, file_content in content.by_file.items():
+            used = fields_used(file_content)
+            if file in named or not content.every_field:
+                self._names_by_file[file] = tuple(sorted(named if used is None else used & named))
+
+    def _with_safe_names(self, fields: Mapping[str, object]) -> dict[str, str]:
+        """Return the values, with a placeholder for each name that may itself be a secret value.
+
+        `vault kv patch PATH c2VjcmV0dA==` takes all before the first `=` for a field's name.
+        """
+        values = _comparable_values(fields)
+        unsafe = [f for f in values.keys() - self._safe_names if not values[f].strip("=")]
+        for number, name in enumerate(unsafe, start=1):
+            del values[name]
+            values[f"(field {number} without a value)"] = ""
+        return values
 
     def record(self) -> FieldRecord:
         """Return the record for the label ``fields``."""
@@ -57,18 +76,86 @@ class FieldComparer:
         # A version that failed or was overtaken has replaced nothing.
         others = [version for version in versions if version.identity != action.identity]
         worked = [v for v in others if v.counts_as_working and not v.is_quarantined_for_all]
-        dates, uncompared = self._dates(names, [*versions[:_MAX_VERSIONS_COMPARED], *worked[:1]])
+        compared = [*versions[:_MAX_VERSIONS_COMPARED], *worked[:1]]
         record = FieldRecord(
-            dates=dict(sorted(dates.items())),
+            dates=dict(sorted(self._dates(names, compared).items())),
             unread=tuple(sorted(self._values.keys() - names)),
             files=self._names_by_file if action.content.files else {},
             added=tuple(sorted(self._values)),
-            uncompared=tuple(sorted(uncompared)),
         )
-        return self._with_changes_since((worked or others)[0], record) if others else record
+        if not others:
+            return record
+        record = self._with_changes_since((worked or others)[0], record)
+        return self._with_fate_of_values([*worked[:1], *compared], record)
+
+    def _with_fate_of_values(
+        self, versions: Collection[SecretVersion], record: FieldRecord
+    ) -> FieldRecord:
+        """Add which values of the earlier versions are gone, and which are in another field now."""
+        gone, moved = {}, {}
+        is_vault_failing = False
+        for version in {version.id: version for version in versions}.values():
+            is_equal = self._compare_files(version, set(record.dates))
+            names = set(version.fields.dates if version.fields else record.dates)
+            if version.fields and all(map(is_equal.get, names)):
+                continue
+            try:
+                fields = None if is_vault_failing else read_kv_fields(version, self._read)
+            except VaultError:
+                fields, is_vault_failing = None, True  # this must not hold up a rotation
+            if fields is None:
+                holders = self._holders_by_files(version, is_equal)
+            else:
+                names.update(() if version.fields else record.removed)
+                holders = self._holders(names, _comparable_values(fields))
+            gone[version.id] = tuple(sorted(name for name in holders if holders[name] is None))
+            moved[version.id] = {name: to for name, to in sorted(holders.items()) if to}
+        return replace(
+            record,
+            gone={id_: names for id_, names in gone.items() if names},
+            moved={id_: names for id_, names in moved.items() if names},
+        )
+
+    def _holders(self, names: set[str], former: Mapping[str, str]) -> dict[str, str | None]:
+        """Return for each field that lost its value which field has it now; None if none has."""
+        # All the path's fields count, since another secret or swarm may read any of them.
+        name_by_value = {value: name for name, value in self._values.items() if value}
+        return {
+            name: name_by_value.get(former[name])
+            for name in names.intersection(former)
+            if former[name] != self._values.get(name)
+        }
+
+    def _holders_by_files(
+        self, version: SecretVersion, is_equal: Mapping[str, bool]
+    ) -> dict[str, str | None]:
+        """Return what the engine can tell of ``_holders``, for a version that cannot be read."""
+        files = {
+            file: content.field
+            for file, content in self._action.content.by_file.items()
+            if content.field in self._values and not is_equal.get(content.field or "")
+        }
+        if len(files) > _MAX_FILES_COMPARED:
+            return {}
+        stored = version.available_files
+        holders: dict[str, str | None] = {}
+        for file, name in files.items():
+            if name in is_equal and file in stored:
+                equal = (f for f in files if self._files.has_same_value(stored[file], f))
+                holders[name] = next(map(files.get, equal), None)
+
+        # A move that was seen while the version could be read lasts until that field changes.
+        previous = self._action.earlier_content.versions[0]
+        moves = previous.fields.moved.get(version.id, {}) if previous.fields else {}
+        is_kept = self._compare(previous, self._values.keys() & moves.values())
+        for name, to in moves.items():
+            if to in self._values and is_kept.get(to, True):
+                holders[name] = to
+        return holders
 
     def _with_changes_since(self, former: SecretVersion, record: FieldRecord) -> FieldRecord:
-        identity, former_names = self._action.identity, self._names_in(former)
+        identity, known_names = self._action.identity, self._names_in(former)
+        former_names = known_names or set(self._values)
         dates, replaced = dict(record.dates), {}
         was_read = dates.keys() & (former.fields.dates if former.fields else former_names)
         is_equal = self._compare(former, was_read)
@@ -79,6 +166,7 @@ class FieldComparer:
             replaced[name] = date
             if dates[name] == date:  # as of two hand-made secrets from the same moment
                 dates[name] = identity.created
+        uncompared = tuple(sorted(replaced.keys() - is_equal.keys()))
         return replace(
             record,
             dates=dates,
@@ -86,15 +174,15 @@ class FieldComparer:
             replaced=replaced,
             added=tuple(sorted(self._values.keys() - former_names)),
             removed=tuple(sorted(former_names - self._values.keys())),
-            uncompared=tuple(sorted({*record.uncompared, *(replaced.keys() - is_equal.keys())})),
+            uncompared=uncompared,
+            # A misspelt patch cannot have carried a value over from a hand-made secret.
+            maybe_added=() if known_names or former.identity.is_hand_made else uncompared,
         )
 
-    def _dates(
-        self, names: set[str], versions: Collection[SecretVersion]
-    ) -> tuple[dict[str, str], set[str]]:
-        """Return when Vault first had each value, and the fields that stay uncompared."""
+    def _dates(self, names: set[str], versions: Collection[SecretVersion]) -> dict[str, str]:
+        """Return when Vault first had each value."""
         dates: dict[str, str] = {}
-        recorded, uncompared = set[str](), set[str]()
+        recorded: set[str] = set()
         for version in versions:
             is_equal = self._compare(version, names - recorded)
             for name in filter(is_equal.get, is_equal):
@@ -102,7 +190,6 @@ class FieldComparer:
                 if version.fields and name in version.fields.dates:
                     dates[name] = date  # equal values must have the very same date
                     recorded.add(name)
-                    uncompared.update({name}.intersection(version.fields.uncompared))
                 else:
                     dates[name] = min(dates.get(name, date), date, key=parse_nanoseconds)
 
@@ -119,23 +206,27 @@ class FieldComparer:
                         known = dates.get(name, identity.created)
                         dates[name] = min(known, identity.created, key=parse_nanoseconds)
                         undated.remove(name)
-        return dict.fromkeys(names, self._action.identity.created) | dates, uncompared
+        return dict.fromkeys(names, self._action.identity.created) | dates
 
     def _compare(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
         """Return whether each field has its value in ``version``; leave it out if unknown."""
+        is_equal = self._compare_files(version, names)
+        if names > is_equal.keys() and (fields := read_kv_fields(version, self._read)) is not None:
+            values = _comparable_values(fields)
+            return {name: values.get(name) == self._values[name] for name in names} | is_equal
+        return is_equal
+
+    def _compare_files(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
         content, stored = self._action.content, version.available_files
         is_equal: dict[str, bool] = {}
         for file, file_content in content.by_file.items():
-            in_file = names.intersection(self._names_by_file[file])
+            in_file = names.intersection(self._names_by_file.get(file, ()))
             if not in_file or file not in stored:
                 continue
             if self._files.has_same_value(stored[file], file):
                 is_equal |= dict.fromkeys(in_file, True)
             elif file_content.field is not None and version.shape in ("", content.shape):
                 is_equal.setdefault(file_content.field, False)  # the file is that field alone
-        if names > is_equal.keys() and (fields := read_kv_fields(version, self._read)) is not None:
-            values = _comparable_values(fields)
-            return {name: values.get(name) == self._values[name] for name in names} | is_equal
         return is_equal
 
     def _date_in(self, version: SecretVersion, name: str) -> str:
@@ -148,10 +239,12 @@ class FieldComparer:
         return max(dates.files.values(), key=parse_nanoseconds)
 
     def _names_in(self, version: SecretVersion) -> set[str]:
-        """Return the fields that the path had in ``version``; the present ones if unknown."""
+        """Return the fields that the path had in ``version``; empty if they are unknown."""
         if version.fields:
             return {*version.fields.dates, *version.fields.unread}
-        return field_names_in_vault(version, self._action.content, self._read) or set(self._values)
+        names = field_names_in_vault(version, self._action.content, self._read)
+        fields = read_kv_fields(version, self._read) if names else None
+        return set(self._with_safe_names({f: v for f, v in (fields or {}).items() if f in names}))
 
 
 def _comparable_values(fields: Mapping[str, object]) -> dict[str, str]:

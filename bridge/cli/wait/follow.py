@@ -267,9 +267,18 @@ class _Rotation:
     @property
     def freed(self) -> list[FreedValue]:
         """All its values that may be revoked; empty if they are not known."""
+        changes = self.outcome.fields or FieldChanges()
         values = []
         for value in self.outcome.freed:
-            fields = tuple(name for name in self.fields if name in (value.fields or self.fields))
+            # The write's changes describe one former version. Of another they tell nothing, unless
+            # the secret is a single field.
+            is_described = (
+                len(self.outcome.freed) == 1
+                or len(changes.replaced + changes.unchanged + changes.moved) == 1
+                or (value.version is not None and value.version == self.outcome.former_version)
+            )
+            revocable = value.fields or (changes.replaced if is_described else ())
+            fields = tuple(name for name in self.fields if name in revocable)
             # A bare "v2" would mean the awaited path's version.
             is_ambiguous = self.is_requested_credential and value.name == f"v{value.version}"
             name = value.docker_secret if is_ambiguous else value.name
@@ -280,10 +289,11 @@ class _Rotation:
 
 def _finished_rotations(goal: WaitGoal, verdicts: Verdicts) -> list[_Rotation]:
     """Return the secrets whose former value may be revoked; none unless all secrets are done."""
+    replaced = _changes(goal, verdicts).replaced
     rotations = []
     for (instance, secret), verdict in verdicts.items():
         if verdict.outcome and verdict.status and verdict.state == "done":
-            fields = changes_of_write([verdict.outcome], goal.fields).replaced
+            fields = tuple(name for name in _changed_fields(verdict) if name in replaced)
             if fields or not (verdict.outcome.fields or goal.fields):
                 rotations.append(
                     _Rotation(instance, secret, verdict.outcome, verdict.status, fields)
@@ -353,7 +363,11 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
 
     values = [version.phrase(changes) for version in versions]
     text = join_with_and([*values, *credentials])
-    if not is_tested:
+    if changes.not_compared and is_tested:
+        note = f"You may revoke {text}."
+    elif changes.not_compared:
+        note = f"{UNTESTED}: test it before you revoke {text}."
+    elif not is_tested:
         note = f"No task has the former value. {UNTESTED}: test it before you revoke {text}."
     elif len(versions) == 1 and not credentials and versions[0].has_all_replaced_values(changes):
         subject = "Their values" if changes.replaced[1:] else "Its value"

@@ -62,13 +62,40 @@ def _freed_fields_of(
     if replaced is None or _is_version_in_use(version, newest, swarm):
         return None
     in_use = [name for name in replaced.fields if _is_value_in_use(name, version, newest, swarm)]
-    if not in_use:
-        return replaced
     fields = tuple(name for name in replaced.fields if name not in in_use)
-    if fields and version.unused:
-        # A field that was freed stays so while the next rotation replaces another.
-        return replace(replaced, fields=fields, pending=tuple(in_use))
-    return None
+    # A field that was freed stays so while the next rotation replaces another.
+    if in_use and not (fields and version.unused):
+        return None
+    replaced = replace(replaced, fields=fields, pending=tuple(in_use))
+    if not fields:
+        return replaced  # no record has their names
+
+    gone = _fields_known_to_be_gone(version, newest, swarm).intersection(fields)
+    if not gone:
+        return replace(replaced, is_compared=False)
+    kept = {*replaced.kept, *fields} - gone
+    return replace(replaced, fields=tuple(sorted(gone)), kept=tuple(sorted(kept)), is_compared=True)
+
+
+def _fields_known_to_be_gone(
+    version: SecretVersion, newest: SecretVersion, swarm: SwarmView
+) -> set[str]:
+    """Return the fields whose value is neither in the newest version, nor in any other in use."""
+    gone = set(newest.fields.gone.get(version.id, ()) if newest.fields else ())
+    records = {v.identity: v.fields for v in swarm.versions_of(newest.instance, newest.secret)}
+    path = version.identity.source, version.identity.path_created
+    for used in swarm.used_identities_by_path.get(path, ()):
+        if used.order >= newest.identity.order:
+            continue
+        record = records.get(used)
+        if record and used.order > version.identity.order:
+            gone.intersection_update(record.gone.get(version.id, ()))
+            continue
+        # The two were never compared, so any field that is read from it may have the same value.
+        for other in swarm.versions:
+            if other.identity == used and other.id in swarm.used_secret_ids:
+                gone.difference_update(other.fields.dates if other.fields else tuple(gone))
+    return gone
 
 
 def version_ids_with_needed_value(

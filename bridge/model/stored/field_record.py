@@ -4,6 +4,9 @@ Say that version 2 replaces `STRIPE_KEY` and keeps `DB_PASSWORD`. The first fiel
 version 2, and the second like version 1. So two versions have the same value in a field if they
 give it the same date, even after all versions in between are gone.
 
+Different dates prove nothing, since a value may move to another field, or return from a version
+that could not be read. Only ``gone`` shows that a former value is no longer in the path.
+
 The label has names and Vault's times, and nothing that is derived from a value.
 """
 
@@ -33,8 +36,11 @@ class FieldRecord:
         replaced: The fields that had another value in ``former``, with the date of that value.
         added, removed: The differences from ``former`` among all the path's fields, since the
             secret does not read a misspelt one.
-        uncompared: The fields whose value counts as new only because the version before that value
-            could not be read. Later versions with the same value repeat the name.
+        uncompared: The fields whose value counts as new only because ``former`` could not be read.
+        maybe_added: Those in ``uncompared`` of which it is unknown whether ``former`` had them.
+        gone: By the id of an earlier version, its fields whose value is known to be in no field now.
+        moved: By the id of an earlier version, its fields whose value is now only in another field,
+            and the name of that field.
     """
 
     dates: Mapping[str, str]
@@ -45,11 +51,18 @@ class FieldRecord:
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
     uncompared: tuple[str, ...] = ()
+    maybe_added: tuple[str, ...] = ()
+    gone: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    moved: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def unchanged(self) -> tuple[str, ...]:
         """The fields that the secret reads, and that were neither replaced nor added."""
         return tuple(sorted(self.dates.keys() - self.replaced.keys() - set(self.added)))
+
+    def has_compared(self, version_id: str) -> bool:
+        """Return whether it knows what became of some replaced value of an earlier version."""
+        return version_id in self.gone or version_id in self.moved
 
     def fields_that_age(self, ageless_files: Collection[str]) -> set[str]:
         """Return the fields that somebody is expected to rotate; all if there is no such field."""
@@ -98,6 +111,9 @@ class FieldRecord:
                 added=tuple(map(str, label.get("added", ()))),
                 removed=tuple(map(str, label.get("removed", ()))),
                 uncompared=tuple(map(str, label.get("uncompared", ()))),
+                maybe_added=tuple(map(str, label.get("maybe_added", ()))),
+                gone={id_: tuple(map(str, names)) for id_, names in label.get("gone", {}).items()},
+                moved={id_: dict(names) for id_, names in label.get("moved", {}).items()},
             )
             for date in (*record.dates.values(), *record.replaced.values()):
                 parse_nanoseconds(date)

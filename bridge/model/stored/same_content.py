@@ -17,7 +17,8 @@ class FreedFields:
         fields: The fields that were replaced or removed; empty if no record has their names.
         kept: The version's other fields, whose values must stay valid.
         pending: The fields that were replaced too, but whose value some task still has.
-        is_compared: Whether the values are known to differ. Otherwise they only count as replaced.
+        is_compared: Whether the values are known to be gone. Otherwise they only count as replaced,
+            and nobody is told to revoke them.
     """
 
     fields: tuple[str, ...] = ()
@@ -42,13 +43,14 @@ def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields
         # Other bytes show another value only if both files are one and the same field.
         shapes = {tuple(v.shape.split(":")[:2]) for v in (former, newest) if v.shape}
         is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
-        return FreedFields(is_compared=is_one_field)
+        has_moved = newest.fields is not None and former.id in newest.fields.moved
+        return FreedFields(is_compared=is_one_field and not has_moved)
     if not freed:
         return None
     return FreedFields(
         fields=tuple(sorted(freed)),
         kept=tuple(sorted(names - freed)),
-        is_compared=freed.isdisjoint(newest.fields.uncompared),
+        is_compared=freed.issubset(newest.fields.gone.get(former.id, ())),
     )
 
 

@@ -61,8 +61,7 @@ class FreedValue:
     Attributes:
         name: The text by which messages name the value, such as "the hand-made db_password".
         version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
-        fields: Its fields whose values may be revoked. If empty, they are the fields that the
-            rotation has replaced.
+        fields: Its fields whose values may be revoked. Empty if no record has their names.
     """
 
     name: Annotated[str, Field(alias="name")]
@@ -79,6 +78,8 @@ class FieldChanges:
         replaced, unchanged: Of the fields that a secret reads.
         added, removed: Of all the path's fields, since no secret reads a misspelt one.
         not_compared: Those in ``replaced`` whose former value could not be read.
+        maybe_added: Those in ``not_compared`` that the former version may have lacked.
+        moved: The fields that got a new value, but whose former value is in another field.
     """
 
     replaced: tuple[str, ...] = ()
@@ -86,6 +87,8 @@ class FieldChanges:
     removed: tuple[str, ...] = ()
     unchanged: tuple[str, ...] = ()
     not_compared: tuple[str, ...] = ()
+    maybe_added: tuple[str, ...] = ()
+    moved: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

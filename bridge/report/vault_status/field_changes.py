@@ -13,6 +13,7 @@ from bridge import encode
 from bridge.report.vault_status.documents import FieldChanges, Outcome
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
+_MOVED = "former value is still in another field"
 
 
 def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) -> FieldChanges:
@@ -22,13 +23,18 @@ def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) ->
         only: The fields that the user asks about; empty for all.
     """
     each = [outcome.fields for outcome in outcomes if outcome.fields]
-    replaced = {name for changes in each for name in changes.replaced}
-    unchanged = {name for changes in each for name in changes.unchanged} - replaced
-    # A field that a secret has read before is no misspelling. It is back after a `put` dropped it.
-    added = {name for changes in each for name in changes.added} - replaced - unchanged
-    removed = {name for changes in each for name in changes.removed}
+    # What one secret knows outranks what another could not compare.
+    moved = {name for changes in each for name in changes.moved}
+    compared = {n for changes in each for n in changes.replaced if n not in changes.not_compared}
+    unchanged = {name for changes in each for name in changes.unchanged} - compared - moved
     not_compared = {name for changes in each for name in changes.not_compared}
-    groups = replaced, added, removed, unchanged, not_compared
+    not_compared -= compared | moved | unchanged
+    replaced = (compared | not_compared) - moved
+    maybe_added = {name for changes in each for name in changes.maybe_added} & not_compared
+    # A field that a secret has read before is no misspelling. It is back after a `put` dropped it.
+    added = {name for changes in each for name in changes.added} - replaced - unchanged - moved
+    removed = {name for changes in each for name in changes.removed}
+    groups = replaced, added, removed, unchanged, not_compared, maybe_added, moved
     return FieldChanges(*(tuple(sorted(names & set(only or names))) for names in groups))
 
 
@@ -42,6 +48,12 @@ def steps_if_no_rotation(
         required: The fields that the write must have replaced. If there are none, it must have
             replaced some value and added no field.
     """
+    if moved := [name for name in changes.moved if name in required or not required]:
+        return [
+            f"revoke no value of {join_with_and(moved)}, which the path still has in another field",
+            "once no service needs that value, replace it in that field too, and wait again",
+            *([] if required else _steps_to_ask_by_field(changes, "for the other fields")),
+        ]
     if missing := sorted(set(required).difference(changes.replaced)):
         step = f"revoke no value of {join_with_and(missing)}, which this write has not replaced"
         return [step, *_steps_to_replace_a_value(changes)]
@@ -49,6 +61,11 @@ def steps_if_no_rotation(
         return []
     if FieldChanges() in (outcome.fields for outcome in outcomes if outcome.state == "done"):
         return ["revoke only what you know that you replaced: the bridge has not recorded that"]
+    if changes.maybe_added:
+        return [
+            "check the spelling of your fields: the bridge does not know the former version's",
+            "if nothing is misspelt, wait again with `--field` for each field that you replaced",
+        ]
     if changes.replaced or any(o.fields is None and o.state != "unchanged" for o in outcomes):
         return _steps_for_added_fields(changes)  # it has replaced a value, or a credential
     if not changes.unchanged and all(outcome.state == "first" for outcome in outcomes):
@@ -65,10 +82,12 @@ def _steps_for_added_fields(changes: FieldChanges) -> list[str]:
         return []
     steps = [f"check the spelling of {join_with_and(changes.added)}"]
     steps += _steps_to_replace_a_value(changes)
-    if changes.replaced:
-        flags = encode.shell(*(word for name in changes.replaced for word in ("--field", name)))
-        steps.append(f"if nothing is misspelt, wait again with `{flags}`")
-    return steps
+    return steps + _steps_to_ask_by_field(changes, "if nothing is misspelt")
+
+
+def _steps_to_ask_by_field(changes: FieldChanges, condition: str) -> list[str]:
+    flags = encode.shell(*(word for name in changes.replaced for word in ("--field", name)))
+    return [f"{condition}, wait again with `{flags}`"] if changes.replaced else []
 
 
 def _steps_to_replace_a_value(changes: FieldChanges) -> list[str]:
@@ -82,12 +101,17 @@ def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str
     Args:
         revocation: The sentence on the former values, which follows those on the replaced fields.
     """
-    replaced, added, removed, unchanged, not_compared = astuple(changes)
+    replaced, added, removed, unchanged, not_compared, _, moved = astuple(changes)
     compared = [name for name in replaced if name not in not_compared]
     sentences = (
         _sentence(compared, "was replaced", "were replaced"),
-        _sentence(not_compared, f"was {_NOT_COMPARED}", f"were {_NOT_COMPARED}"),
+        _sentence(
+            not_compared,
+            f"was {_NOT_COMPARED}, and only counts as replaced",
+            f"were {_NOT_COMPARED}, and only count as replaced",
+        ),
         revocation,
+        _sentence(moved, f"has changed, but its {_MOVED}", f"have changed, but each {_MOVED}"),
         _sentence(added, "was added", "were added"),
         _sentence(removed, "was removed", "were removed"),
         _sentence(unchanged, "is unchanged", "are unchanged"),

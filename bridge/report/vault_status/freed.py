@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
+from bridge.model.stored.field_record import FieldRecord
 from bridge.model.stored.replaced import ReplacedVersion
-from bridge.model.stored.same_content import replaced_fields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -32,15 +32,31 @@ def values_made_revocable_by(
     """
     names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
     names_in_use.add(complete.docker_name)
+    same = ids_with_same_value(complete, versions)
+    records = [version.fields for version in versions if version.id in same and version.fields]
     freed = []
     for entry in dict.fromkeys(_replaced_versions(complete, versions)):
-        version = swarm.version_by_id.get(entry.id)
         is_name_reused = entry.docker_name in names_in_use
         value = _as_revocable_value(entry, complete, outside_vault, is_name_reused=is_name_reused)
-        # If services had several versions, a field of one of them may have the present value.
-        replaced = replaced_fields(version, complete) if version else None
-        freed.append(replace(value, fields=replaced.fields) if replaced else value)
+        fields = _revocable_fields(entry, records)
+        if fields is None or fields:
+            freed.append(replace(value, fields=tuple(sorted(fields or ()))))
     return tuple(dict.fromkeys(freed))
+
+
+def _revocable_fields(entry: ReplacedVersion, records: Sequence[FieldRecord]) -> set[str] | None:
+    """Return a former version's fields whose values may be revoked; None if no record tells.
+
+    Args:
+        records: Those of the versions with the present values, newest first.
+    """
+    successors = [record for record in records if record.former and record.former.id == entry.id]
+    uncompared = {name for record in successors for name in record.uncompared}
+    for record in records:
+        if record.has_compared(entry.id):
+            moved = record.moved.get(entry.id, ())
+            return uncompared.union(record.gone.get(entry.id, ())).difference(moved)
+    return uncompared or None
 
 
 def _replaced_versions(

@@ -126,7 +126,16 @@ def _field_changes(
     baseline = covering[0].former if covering else None
     was_pruned = first not in records and baseline is not None and (baseline.number or 0) >= first
     if covering and not (is_rotation and was_pruned):
-        return _recorded_changes(covering, is_rotation=is_rotation and former != "unchanged")
+        changes = _recorded_changes(covering, is_rotation=is_rotation and former != "unchanged")
+        # A later write may have copied a former value to another field, or have removed that field.
+        former_id = baseline.id if baseline else ""
+        latest = max((n for n in records if records[n].has_compared(former_id)), default=None)
+        moved = records[latest].moved.get(former_id, {}) if latest is not None else {}
+        return replace(
+            changes,
+            replaced=tuple(name for name in changes.replaced if name not in moved),
+            moved=tuple(name for name in changes.replaced if name in moved),
+        )
     return _changes_without_record(status, former, is_rotation=is_rotation)
 
 
@@ -138,7 +147,8 @@ def _recorded_changes(records: Sequence[FieldRecord], *, is_rotation: bool) -> F
     removed = {name for record in records for name in record.removed} - present
     replaced = set(records[0].replaced) if is_rotation else set()
     not_compared = replaced.intersection(records[0].uncompared)
-    groups = replaced, added, removed, read - replaced - added, not_compared
+    maybe_added = replaced.intersection(records[0].maybe_added)
+    groups = replaced, added, removed, read - replaced - added, not_compared, maybe_added
     return FieldChanges(*(tuple(sorted(names)) for names in groups))
 
 
@@ -216,4 +226,5 @@ def _state_by_former_value(
         # Its Docker secrets may be gone, as when an alias has taken the name of a hand-made one.
         return "done" if status.before_since == "unused" and status.services else "first"
     has_same_values = fields.unchanged and not (fields.replaced or fields.removed)
-    return "unchanged" if former == "unchanged" or has_same_values else "done"
+    has_only_moved = fields.moved and not fields.replaced
+    return "unchanged" if former == "unchanged" or has_same_values or has_only_moved else "done"

@@ -424,7 +424,13 @@ class _SecretStatusBuilder:
             return replace(status, outcomes=tuple(outcomes_of_credentials(status, writes)))
         in_vault = filterfalse(self.numbering.is_outside_vault, reversed(self.versions))
         records = {v.identity.version: v.fields for v in in_vault if v.fields}
-        return replace(status, outcomes=tuple(outcomes_of_writes(status, writes, records)))
+        outcomes = tuple(outcomes_of_writes(status, writes, records))
+        if any(o.fields and o.fields.moved and not o.fields.replaced for o in outcomes):
+            # The former version is unused, but the present one has all its values.
+            former = "unchanged" if status.former == "unused" else status.former
+            before = "unchanged" if status.before_since == "unused" else status.before_since
+            status = replace(status, former=former, before_since=before, freed=())
+        return replace(status, outcomes=outcomes)
 
     def _facts(
         self,

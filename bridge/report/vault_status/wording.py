@@ -113,6 +113,9 @@ def _former_value_text(status: SecretStatus, current: SecretVersion | None) -> s
         return _FORMER[status.former]
     if not record.replaced.keys().isdisjoint(record.uncompared):
         return "; the former version is unused, but its values were not compared"
+    moved = record.moved.get(record.former.id, {}) if record.former else {}
+    if moved:
+        return f"; the former value of {abbreviated_list(list(moved))} is still in another field"
     if record.unchanged and (names := [*record.replaced, *record.removed]):
         return f"; only the former value of {abbreviated_list(names)} is unused"
     return _FORMER["unused"]
