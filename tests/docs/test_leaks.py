@@ -42,7 +42,7 @@ def test_after_a_failed_write_nothing_is_awaited_or_destroyed(tmp_path) -> None:
 
 def test_an_ordinary_rotation_has_the_commands_that_are_tested_for_a_leak() -> None:
     write, destroy = blocks(sections("docs/how-to/rotate-without-leases.md")[""])
-    assert write == leak_block("value: write")
+    assert write == instead(leak_block("value: write"), {' --field "${field:?}"': ""})
     assert destroy == instead(leak_block("value: destroy"), {"leaked": "old"})
 
 
@@ -131,7 +131,9 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
 
     def write(user: str, password: str, code: int) -> str:
         (lab.folder / "new.json").write_text(json.dumps({"username": user, "password": password}))
-        return _run(lab, ("value: write",), path | {" -)": " - < new.json)"}, code)
+        return _run(
+            lab, ("value: write",), path | {" -)": " - < new.json)"}, code, field="password"
+        )
 
     output = write(valid[0], lab.canary(), 5)
     assert "Do not revoke" in output
@@ -194,7 +196,7 @@ def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: 
     def write(field: str) -> tuple[str, str]:
         value = lab.canary()
         (lab.folder / "new.json").write_text(json.dumps({field: value}))
-        return value, _run(lab, ("value: write",), path | {" -)": " - < new.json)"})
+        return value, _run(lab, ("value: write",), path | {" -)": " - < new.json)"}, field=field)
 
     def files() -> list[list[str]]:
         return [lab.swarm.read(lab.name(service), field) for field, service in users.items()]

@@ -135,7 +135,7 @@ class Shop:
         team.follow(STORED, "", "kv patch", typed='{"password": "second"}')
         team.follow(STORED, "", "kv destroy", old=1)
         team.sh("vault kv patch secret/shop/db note=copied && vault-bridge wait secret/shop/db")
-        team.follow(*LEAK, "kv patch", typed='{"password": "third"}')
+        team.follow(*LEAK, "kv patch", typed='{"password": "third"}', field="password")
         found = team.follow(*LEAK, "kv metadata get", field="password", known=3)
         assert re.findall(r"version (\d+) has", found) == ["2", "3"]
         team.follow(*LEAK, "kv destroy", leaked="2,3")
@@ -224,7 +224,7 @@ def test_a_week_after_moving_in(site):
     assert re.search(r"before you revoke the value of version 2\b", output)
 
     replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
-    output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\n{replace}""")
+    output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\nfield=value\n{replace}""")
     assert re.search(r"before you revoke the value of version 4\b", output)
     assert site.file("shop_mail_token") == "m-5"
 
