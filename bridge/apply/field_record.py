@@ -148,10 +148,8 @@ class FieldComparer:
         previous = self._action.earlier_content.versions[0]
         moves = previous.fields.moved.get(version.id, {}) if previous.fields else {}
         is_kept = self._compare(previous, self._values.keys() & moves.values())
-        for name, to in moves.items():
-            if to in self._values and is_kept.get(to, True):
-                holders[name] = to
-        return holders
+        lasting = {to for to in self._values if is_kept.get(to, True)}
+        return holders | {name: to for name, to in moves.items() if to in lasting}
 
     def _with_changes_since(self, former: SecretVersion, record: FieldRecord) -> FieldRecord:
         identity, known_names = self._action.identity, self._names_in(former)

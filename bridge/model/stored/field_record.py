@@ -38,7 +38,7 @@ class FieldRecord:
             secret does not read a misspelt one.
         uncompared: The fields whose value counts as new only because ``former`` could not be read.
         maybe_added: Those in ``uncompared`` of which it is unknown whether ``former`` had them.
-        gone: By the id of an earlier version, its fields whose value is known to be in no field now.
+        gone: By the id of an earlier version, its fields whose value is known to be in no field.
         moved: By the id of an earlier version, its fields whose value is now only in another field,
             and the name of that field.
     """
