@@ -10,7 +10,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterator
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -92,10 +92,15 @@ class FieldNames:
         secrets = reversed(self._desired.secrets)
         return {name.lower(): secret.name for secret in secrets for name in secret.own_names}
 
-    def allot(self, action: CreateSecret, fields: Collection[str]) -> CreateSecret:
+    def allot(self, action: CreateSecret, fields: Mapping[str, object]) -> CreateSecret:
         """Return the action with a file for each field. Raises ``ContentRefused``."""
         if not action.content.every_field:
             return action
+        new_values = [fields[name] for name in fields.keys() - action.content.by_file.keys()]
+        if "" in new_values or "=" in new_values:
+            # `vault kv patch PATH c2VjcmV0==` takes a secret for a name, so none is shown.
+            message = "a new field has no value, as when `NAME=` is forgotten before a value"
+            raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, message)
         require_usable_names(action.secret, fields, self._owners)
         secret = self._secrets[action.secret].with_fields(fields)
         self._owners.update((name.lower(), secret.name) for name in secret.own_names)

@@ -159,6 +159,13 @@ def test_a_field_without_a_usable_name_is_named_and_holds_the_version(shop, fiel
     assert shop.aliases() == before | {"shop_api_MAIL": "new"}
 
 
+@pytest.mark.parametrize("value", ["", "="])
+def test_a_value_that_was_typed_as_a_name_gets_into_no_name_or_message(shop, value):
+    shop.patch(c2VjcmV0=value)  # as from `vault kv patch PATH c2VjcmV0==`
+    assert shop.condition.reason == Reason.FORMAT_CANNOT_HOLD
+    assert "c2VjcmV0" not in repr((shop.condition, shop.look().secret_by_id.values()))
+
+
 def test_the_limit_of_fields_is_stated():
     shop = Shop()
     shop.patch(**{f"F{number}": "x" for number in range(MAX_FILES - 1)})
