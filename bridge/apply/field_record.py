@@ -92,7 +92,8 @@ class FieldComparer:
         self, versions: Collection[SecretVersion], record: FieldRecord
     ) -> FieldRecord:
         """Add which values of the earlier versions are gone, and which are in another field now."""
-        gone, moved = {}, {}
+        gone: dict[str, tuple[str, ...]] = {}
+        moved: dict[str, dict[str, str]] = {}
         is_vault_failing = False
         for version in {version.id: version for version in versions}.values():
             is_equal = self._compare_files(version, set(record.dates))
@@ -108,13 +109,12 @@ class FieldComparer:
             else:
                 names.update(() if version.fields else record.removed)
                 holders = self._holders(names, _comparable_values(fields))
-            gone[version.id] = tuple(sorted(name for name in holders if holders[name] is None))
-            moved[version.id] = {name: to for name, to in sorted(holders.items()) if to}
-        return replace(
-            record,
-            gone={id_: names for id_, names in gone.items() if names},
-            moved={id_: names for id_, names in moved.items() if names},
-        )
+            for name, holder in sorted(holders.items()):
+                if holder is None:
+                    gone[version.id] = (*gone.get(version.id, ()), name)
+                else:
+                    moved.setdefault(version.id, {})[name] = holder
+        return replace(record, gone=gone, moved=moved)
 
     def _holders(self, names: set[str], former: Mapping[str, str]) -> dict[str, str | None]:
         """Return for each field that lost its value which field has it now; None if none has."""
@@ -144,12 +144,15 @@ class FieldComparer:
                 equal = (f for f in files if self._files.has_same_value(stored[file], f))
                 holders[name] = next(map(files.get, equal), None)
 
-        # A move that was seen while the version could be read lasts until that field changes.
+        return holders | self._lasting_moves(version)
+
+    def _lasting_moves(self, version: SecretVersion) -> dict[str, str]:
+        """Return the moves that were seen while a version could be read, and still hold."""
         previous = self._action.earlier_content.versions[0]
         moves = previous.fields.moved.get(version.id, {}) if previous.fields else {}
         is_kept = self._compare(previous, self._values.keys() & moves.values())
         lasting = {to for to in self._values if is_kept.get(to, True)}
-        return holders | {name: to for name, to in moves.items() if to in lasting}
+        return {name: to for name, to in moves.items() if to in lasting}
 
     def _with_changes_since(self, former: SecretVersion, record: FieldRecord) -> FieldRecord:
         identity, known_names = self._action.identity, self._names_in(former)

@@ -354,12 +354,7 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
     credentials = _former_credential_names(rotations)
     versions = _former_versions(goal, rotations)
     if not versions:
-        subject = "former credentials" if credentials[1:] else "former credential"
-        if credentials:
-            subject += f", {join_with_and(credentials)},"
-        if is_tested:
-            return f"The {subject} {'are' if credentials[1:] else 'is'} no longer needed."
-        return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
+        return _former_credentials_note(credentials, is_tested=is_tested)
 
     values = [version.phrase(changes) for version in versions]
     text = join_with_and([*values, *credentials])
@@ -375,6 +370,15 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
     else:
         note = f"Nothing needs the former values, so {text} may be revoked."
     return f"{note} {untried}".rstrip()
+
+
+def _former_credentials_note(credentials: Sequence[str], *, is_tested: bool) -> str:
+    subject = "former credentials" if credentials[1:] else "former credential"
+    if credentials:
+        subject += f", {join_with_and(credentials)},"
+    if is_tested:
+        return f"The {subject} {'are' if credentials[1:] else 'is'} no longer needed."
+    return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
 
 
 @dataclass(slots=True)

@@ -70,7 +70,7 @@ class FreedValue:
     fields: Annotated[tuple[str, ...], Field(alias="fields")] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, kw_only=True, slots=True)
 class FieldChanges:
     """The names of the fields that a write to a KV path has changed. All are empty if unknown.
 
@@ -89,6 +89,11 @@ class FieldChanges:
     not_compared: tuple[str, ...] = ()
     maybe_added: tuple[str, ...] = ()
     moved: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, **names: set[str]) -> FieldChanges:
+        """Return the changes with these sets of names, each in alphabetical order."""
+        return cls(**{group: tuple(sorted(names[group])) for group in names})
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

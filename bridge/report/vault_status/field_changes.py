@@ -6,7 +6,7 @@ write, so ``wait`` joins their outcomes into one answer.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import astuple
 
 from bridge import encode
@@ -23,19 +23,26 @@ def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) ->
         only: The fields that the user asks about; empty for all.
     """
     each = [outcome.fields for outcome in outcomes if outcome.fields]
+
+    def in_any(group: Callable[[FieldChanges], Iterable[str]]) -> set[str]:
+        return {name for changes in each for name in group(changes) if name in only or not only}
+
     # What one secret knows outranks what another could not compare.
-    moved = {name for changes in each for name in changes.moved}
-    compared = {n for changes in each for n in changes.replaced if n not in changes.not_compared}
-    unchanged = {name for changes in each for name in changes.unchanged} - compared - moved
-    not_compared = {name for changes in each for name in changes.not_compared}
-    not_compared -= compared | moved | unchanged
+    moved = in_any(lambda changes: changes.moved)
+    compared = in_any(lambda changes: set(changes.replaced).difference(changes.not_compared))
+    unchanged = in_any(lambda changes: changes.unchanged) - compared - moved
+    not_compared = in_any(lambda changes: changes.not_compared) - compared - moved - unchanged
     replaced = (compared | not_compared) - moved
-    maybe_added = {name for changes in each for name in changes.maybe_added} & not_compared
-    # A field that a secret has read before is no misspelling. It is back after a `put` dropped it.
-    added = {name for changes in each for name in changes.added} - replaced - unchanged - moved
-    removed = {name for changes in each for name in changes.removed}
-    groups = replaced, added, removed, unchanged, not_compared, maybe_added, moved
-    return FieldChanges(*(tuple(sorted(names & set(only or names))) for names in groups))
+    return FieldChanges.of(
+        replaced=replaced,
+        # A field that a secret has read before is no misspelling. It is back after a `put`.
+        added=in_any(lambda changes: changes.added) - replaced - unchanged - moved,
+        removed=in_any(lambda changes: changes.removed),
+        unchanged=unchanged,
+        not_compared=not_compared,
+        maybe_added=in_any(lambda changes: changes.maybe_added) & not_compared,
+        moved=moved,
+    )
 
 
 def steps_if_no_rotation(
@@ -57,8 +64,11 @@ def steps_if_no_rotation(
     if missing := sorted(set(required).difference(changes.replaced)):
         step = f"revoke no value of {join_with_and(missing)}, which this write has not replaced"
         return [step, *_steps_to_replace_a_value(changes)]
-    if required:
-        return []
+    return [] if required else _steps_if_no_sure_rotation(outcomes, changes)
+
+
+def _steps_if_no_sure_rotation(outcomes: Sequence[Outcome], changes: FieldChanges) -> list[str]:
+    """Return what to do unless the write has replaced some value, and added no field."""
     if FieldChanges() in (outcome.fields for outcome in outcomes if outcome.state == "done"):
         return ["revoke only what you know that you replaced: the bridge has not recorded that"]
     if changes.maybe_added:

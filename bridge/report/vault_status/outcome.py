@@ -127,16 +127,22 @@ def _field_changes(
     was_pruned = first not in records and baseline is not None and (baseline.number or 0) >= first
     if covering and not (is_rotation and was_pruned):
         changes = _recorded_changes(covering, is_rotation=is_rotation and former != "unchanged")
-        # A later write may have copied a former value to another field, or have removed that field.
-        former_id = baseline.id if baseline else ""
-        latest = max((n for n in records if records[n].has_compared(former_id)), default=None)
-        moved = records[latest].moved.get(former_id, {}) if latest is not None else {}
-        return replace(
-            changes,
-            replaced=tuple(name for name in changes.replaced if name not in moved),
-            moved=tuple(name for name in changes.replaced if name in moved),
-        )
+        return _with_moved_values(changes, records, baseline.id if baseline else "")
     return _changes_without_record(status, former, is_rotation=is_rotation)
+
+
+def _with_moved_values(
+    changes: FieldChanges, records: Mapping[int, FieldRecord], former_id: str
+) -> FieldChanges:
+    """Return the changes, with a field as moved if its former value is in another field now."""
+    # A later write may have copied a former value to another field, or have removed that field.
+    latest = max((n for n in records if records[n].has_compared(former_id)), default=None)
+    moved = records[latest].moved.get(former_id, {}) if latest is not None else {}
+    return replace(
+        changes,
+        replaced=tuple(name for name in changes.replaced if name not in moved),
+        moved=tuple(name for name in changes.replaced if name in moved),
+    )
 
 
 def _recorded_changes(records: Sequence[FieldRecord], *, is_rotation: bool) -> FieldChanges:
@@ -146,10 +152,14 @@ def _recorded_changes(records: Sequence[FieldRecord], *, is_rotation: bool) -> F
     added = {name for record in records for name in record.added} & present
     removed = {name for record in records for name in record.removed} - present
     replaced = set(records[0].replaced) if is_rotation else set()
-    not_compared = replaced.intersection(records[0].uncompared)
-    maybe_added = replaced.intersection(records[0].maybe_added)
-    groups = replaced, added, removed, read - replaced - added, not_compared, maybe_added
-    return FieldChanges(*(tuple(sorted(names)) for names in groups))
+    return FieldChanges.of(
+        replaced=replaced,
+        added=added,
+        removed=removed,
+        unchanged=read - replaced - added,
+        not_compared=replaced.intersection(records[0].uncompared),
+        maybe_added=replaced.intersection(records[0].maybe_added),
+    )
 
 
 def _changes_without_record(
@@ -159,7 +169,9 @@ def _changes_without_record(
     if former == "unchanged":
         return FieldChanges(unchanged=status.fields)
     if former == "unused" or (is_rotation and status.before_since == "unused"):
-        return FieldChanges(status.fields, not_compared=status.fields if status.fields[1:] else ())
+        return FieldChanges(
+            replaced=status.fields, not_compared=status.fields if status.fields[1:] else ()
+        )
     return FieldChanges()
 
 

@@ -418,8 +418,9 @@ class _SecretStatusBuilder:
             status = replace(status, rollout=rollout, summary=waits_for[0].text)
         else:
             status = replace(status, summary=self._summary(status, current, waits_for))
-        status = self._with_advice(status, waits_for)
+        return self._with_outcomes(self._with_advice(status, waits_for), writes)
 
+    def _with_outcomes(self, status: SecretStatus, writes: Sequence[Version]) -> SecretStatus:
         if self.source.leased:
             return replace(status, outcomes=tuple(outcomes_of_credentials(status, writes)))
         in_vault = filterfalse(self.numbering.is_outside_vault, reversed(self.versions))
