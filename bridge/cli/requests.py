@@ -139,11 +139,10 @@ def _command_callback(
                     follow = partial(
                         _wait_for_result, options, configuration, swarm, until=until, afresh=afresh
                     )
-                    halves = (each.secret for each in operator.expected if is_rollback)
                     outcome = _wait_for_all_requests(
                         options,
                         operator,
-                        dict.fromkeys((name, *arguments.get("more", ()), *halves)),
+                        dict.fromkeys((name, *arguments.get("more", ()))),
                         follow,
                         timeout,
                         is_rollback=is_rollback,
@@ -254,6 +253,8 @@ def _wait_for_all_requests(
     began = time.monotonic()
     codes = []
     is_in_doubt = False
+    if is_rollback:
+        names = [each.secret for each in operator.expected]  # with the other half of a pair
     for name in names:
         spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)

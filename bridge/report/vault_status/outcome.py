@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from bridge.model.reasons import Reason
 from bridge.model.stored.field_record import FieldRecord
+from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.text.times import parse_seconds
 from bridge.report.vault_status.documents import (
     FieldChanges,
@@ -127,14 +128,15 @@ def _field_changes(
     was_pruned = first not in records and baseline is not None and (baseline.number or 0) >= first
     if covering and not (is_rotation and was_pruned):
         changes = _recorded_changes(covering, is_rotation=is_rotation and former != "unchanged")
-        return _with_moved_values(changes, records, baseline.id if baseline else "")
+        return _with_moved_values(changes, records, baseline)
     return _changes_without_record(status, former, is_rotation=is_rotation)
 
 
 def _with_moved_values(
-    changes: FieldChanges, records: Mapping[int, FieldRecord], former_id: str
+    changes: FieldChanges, records: Mapping[int, FieldRecord], former: ReplacedVersion | None
 ) -> FieldChanges:
     """Return the changes, with a field as moved if its former value is in another field now."""
+    former_id = former.id if former else ""
     # A later write may have copied a former value to another field, or have removed that field.
     latest = max((n for n in records if records[n].has_compared(former_id)), default=None)
     moved = records[latest].moved.get(former_id, {}) if latest is not None else {}
