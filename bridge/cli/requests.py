@@ -254,7 +254,8 @@ def _wait_for_all_requests(
     codes = []
     is_in_doubt = False
     if is_rollback:
-        names = [each.secret for each in operator.expected]  # with the other half of a pair
+        # The other half of a pair is rolled back too.
+        names = dict.fromkeys((*names, *(each.secret for each in operator.expected)))
     for name in names:
         spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)
