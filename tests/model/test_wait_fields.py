@@ -5,14 +5,13 @@ from itertools import pairwise
 
 import pytest
 
-from bridge.cli.wait.follow import closing_lines, poll_until_final, result_as_json
+from bridge.cli.wait.follow import poll_until_final
 from bridge.model.configuration.desired import Content, Format, Retain, Rollout
 from bridge.model.versions.labels import FIELDS
-from bridge.report.vault_status.verdict import WaitGoal
 from bridge.servers.label_writes import write_labels
 from tests.model.harness.fields import current_version
-from tests.model.harness.operated import Operated, entry
-from tests.model.harness.status import Status
+from tests.model.harness.operated import entry
+from tests.model.harness.several_fields import Waiting, assert_frees_nothing, revocable
 
 FIRST = {"DB_PASSWORD": "db-1", "JWT_SECRET": "jwt-1", "STRIPE_KEY": "stripe-1"}
 FILES = tuple((name, Content(format=Format.RAW, field=name)) for name in FIRST)
@@ -27,7 +26,7 @@ FORMS = {
 }
 
 
-class App(Operated):
+class App(Waiting):
     """The service ``api``, at rest on the first version of the path ``app``."""
 
     def __init__(self, form):
@@ -38,28 +37,6 @@ class App(Operated):
 
     def settle(self):
         self.cycles_come_to_rest()
-
-    def goal(self, *fields, version=None):
-        current = current_version(self, "app")
-        return WaitGoal("kv/app", version or current, current, True, fields=fields)
-
-    def answers(self, goal):
-        verdicts = Status(self.desired, self.former, self.plan).verdicts(goal)
-        return {("default", name): verdict for name, verdict in verdicts.items()}
-
-    def wait(self, *fields, version=None):
-        """Return the JSON of `wait --until unused`, with its last lines as ``text``."""
-        goal = self.goal(*fields, version=version)
-        verdicts = self.answers(goal)
-        return result_as_json(goal, verdicts) | {"text": "\n".join(closing_lines(goal, verdicts))}
-
-
-def revocable(result):
-    return {(name, value["version"]) for value in result["freed"] for name in value["fields"]}
-
-
-def assert_frees_nothing(result):
-    assert (result["exit_code"], result["may_revoke"], result["freed"]) == (3, [], [])
 
 
 @pytest.mark.parametrize("form", FORMS)

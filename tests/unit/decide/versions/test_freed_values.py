@@ -5,19 +5,20 @@ from dataclasses import replace
 import pytest
 
 from bridge.model.configuration.desired import Retain
-from tests.model import test_wait_fields
-from tests.model.test_wait_fields import assert_frees_nothing, revocable
-from tests.unit.decide.versions import test_fields
-from tests.unit.decide.versions.test_fields import FIRST, RAW, each_form, secret
+from tests.model.harness import several_fields
+from tests.model.harness.several_fields import (
+    FIRST,
+    RAW,
+    assert_frees_nothing,
+    each_form,
+    revocable,
+    secret,
+)
 
 DB = secret("db", RAW["DB_PASSWORD"], "worker")
 
 
-class App(test_fields.App):
-    goal = test_wait_fields.App.goal
-    answers = test_wait_fields.App.answers
-    wait = test_wait_fields.App.wait
-
+class App(several_fields.App):
     def delete(self, number):
         self.vault.delete("app", number)
         self.settle()
