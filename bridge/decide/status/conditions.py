@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.expiry import lease_conditions_of_removed_entry
@@ -153,7 +154,13 @@ def _version_numbers(
     configuration, ``target`` is None, and ``versions`` may come in any order.
     """
     numbers = [version.identity.version for version in reversed(versions)]
-    return tuple(dict.fromkeys(numbers) if target else sorted(numbers))
+    return _shared_tuple(*(dict.fromkeys(numbers) if target else sorted(numbers)))
+
+
+@lru_cache(maxsize=256)
+def _shared_tuple(*numbers: int) -> tuple[int, ...]:
+    """Return one tuple for equal numbers: thousands of secrets have the same few versions."""
+    return numbers
 
 
 def _freed_values(
