@@ -36,7 +36,8 @@ def task_ids(installed):
 
 def test_the_readme_and_a_leaked_value(installed):
     (installed.manager.home / "new.json").write_text('{"password": "third"}')
-    assert "version 2 may be revoked" in installed.sh(f"({leak_block('value: write')}) < new.json")
+    write = f"field=password\n({leak_block('value: write')}) < new.json"
+    assert "version 2 may be revoked" in installed.sh(write)
     installed.sh("leaked=2\n" + leak_block("value: destroy"))
     assert installed.file("db_password") == "third"
     assert installed.vault.get("secret/metadata/shop/db")["versions"]["2"]["destroyed"]

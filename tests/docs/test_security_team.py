@@ -156,6 +156,7 @@ class Shop:
         answer = "vault kv get -field=summary secret/bridge-status/default/requests"
         eventually(lambda: "is done" in team.sh(answer, None))
         team.take_advice(self.write_key("k-3", 3), "command=resume")
+        eventually(lambda: "(resume api_key) is done" in team.sh(answer, None))
         self.arrives("k-3")
         team.follow(FROM_VAULT, "Pause and resume", "command=resume")
 

@@ -18,7 +18,7 @@ def ages(lab):
 def outcomes(report):
     """Return the first word of the last cell of each rotation."""
     rows = [line for line in report.splitlines() if line.startswith("| `")]
-    return [row.split(" | ")[-1].split()[0] for row in rows]
+    return [row.split(" | ")[-1].split()[0].rstrip(";") for row in rows]
 
 
 @pytest.mark.parametrize("on_unchanged", ["roll", "skip"])
