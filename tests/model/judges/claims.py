@@ -244,7 +244,9 @@ class Claims(Machine):
                 for version in self.look().versions_of("default", path)
                 if version.identity.version == file.write.number
             )
-            if has_worked and file.value not in current.values:
+            # A version that Vault cannot supply may have a present value under another field.
+            is_comparable = self.ledger.fate(file.write) == "readable"
+            if has_worked and is_comparable and file.value not in current.values:
                 # A recreated path has a number twice; then the list leaves it out.
                 is_listed = file.write.number in (*condition.unused, current.number) or any(
                     name.number == file.write.number and file.value.field in fields
