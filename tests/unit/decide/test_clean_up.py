@@ -134,7 +134,10 @@ def test_services_on_the_alias_are_not_restarted_and_get_the_next_version(files,
     assert "_v1" in shop.condition.message
     assert shop.task_ids == tasks
     shop.rotate("p2")
-    assert (shop.passwords, shop.condition.unused) == ({"p2"}, (1,))
+    assert shop.passwords == {"p2"}
+    freed = [(name.number, fields) for name, fields in shop.condition.unused_fields]
+    # With two files, the user name of version 1 is still in use.
+    assert (shop.condition.unused, freed) == (((), [(1, ("password",))]) if files else ((1,), []))
     assert shop.alias.endswith("p2")
 
 
