@@ -229,6 +229,6 @@ def test_a_failure_is_excused_a_minute_after_another_secret_was_replaced():
     model.a_late_crash("db", after=3, seconds=14)
     model.rotate("db", "good")
     model.seconds_pass(30)
-    assert not model.wait_succeeds("key")
+    assert not model.wait_succeeds("key", until_unused=False)
     model.seconds_pass(95)
-    assert model.wait_succeeds("key")
+    assert model.wait_succeeds("key", until_unused=False)
