@@ -612,7 +612,7 @@ def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
     trace = Trace(model)
     model.begin(
         actions=("rollback", "pause"),
-        replicas=(1, 2),
+        replicas=(1, 3),
         in_flight=1,
         everybody=True,
         lags=True,
@@ -634,7 +634,7 @@ def test_a_rollback_waits_for_a_running_update_after_a_kill():
     trace = Trace(model)
     model.begin(
         actions=("pause", "pause"),
-        replicas=(1, 3),
+        replicas=(1, 4),
         in_flight=1,
         everybody=True,
         lags=False,
