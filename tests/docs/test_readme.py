@@ -5,7 +5,11 @@ from __future__ import annotations
 import re
 import shlex
 
+import yaml
+
 from bridge.cli import all_commands
+from bridge.setup.first_config import Answers, InitialSecret, config_text
+from tests.docs.pages import yaml_blocks
 from tests.support.lab import ROOT
 
 
@@ -17,3 +21,12 @@ def test_the_commands_at_a_prompt_have_valid_arguments():
         all_commands()[name].make_context(name, arguments)  # raises a usage error
         parsed.add(name)
     assert parsed == {"wait", "status", "rollback"}
+
+
+def test_the_entry_is_the_one_that_init_writes():
+    readme = (ROOT / "README.md").read_text()
+    secret = InitialSecret.read(re.search(r" init --secret (\S+)", readme)[1])
+    written = yaml.safe_load(config_text(Answers(address="https://vault", secrets=(secret,))))
+    del written["secrets"]["db_password"]["services"]  # it is empty, which is the default
+    (entry,) = yaml_blocks(readme)
+    assert yaml.safe_load(entry) == {"secrets": written["secrets"]}
