@@ -415,6 +415,16 @@ _HALF_WAY = f"""\
 """
 """An update of `pair` replaces one task, and then waits."""
 
+_AUDITOR = "docs/how-to/what-an-auditor-asks.md"
+_EVIDENCE = """\
+mount -t tmpfs own /var/lib  # only this node sees it
+install -d -o 65532 -g 65532 -m 0750 /var/lib/vault-bridge
+vault secrets enable transit
+vault write -f transit/keys/swarm-bridge-audit type=ed25519
+vault-bridge policy --commands | sh
+vault-bridge deploy
+"""
+
 
 def _leases(site: Site) -> dict[str, str]:
     """Return when each lease of the database's role ends."""
@@ -426,7 +436,8 @@ def _leases(site: Site) -> dict[str, str]:
 
 def _all_tasks_of_users(site: Site) -> dict[str, str]:
     """Return the state of each task outside the bridge's stack, so that a restart shows."""
-    ids = {site.swarm.service(name)["ID"] for name in ("shop_worker", "pair")}
+    names = ("shop_worker", "pair", "mail", "forgotten", "web")
+    ids = {site.swarm.service(name)["ID"] for name in names}
     tasks = (task for task in site.swarm.call("GET", "/tasks") if task["ServiceID"] in ids)
     return {task["ID"]: task["Status"]["State"] for task in tasks}
 
@@ -435,13 +446,31 @@ def _has_guard(site: Site) -> bool:
     return GUARD_LABEL in site.swarm.service("bridge_proxy")["Spec"]["Labels"]
 
 
+def _turn_evidence_on(site: Site) -> None:
+    """Follow the previous release's page for auditors."""
+    page = subprocess.check_output(["git", "show", f"{PREVIOUS}:{_AUDITOR}"], cwd=ROOT, text=True)
+    (audit,) = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{audit}rollout:\n")
+    site.manager.edit("bridge.yml", "# - {type: bind, source: /var", "- {type: bind, source: /var")
+    site.sh(_EVIDENCE)
+
+
+def _whole_evidence(site: Site) -> list[dict]:
+    evidence = json.loads(site.sh("vault-bridge evidence --json 2>/dev/null"))
+    assert evidence["whole"]
+    assert evidence["signed"]
+    return evidence["records"]
+
+
 @pytest.mark.parametrize("stack", ["--guard", "--write-stack"], ids=["guard", "haproxy"])
-def test_a_rollout_and_a_lease_go_on_without_a_restart(run_directory, clean, stack):
+def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_directory, clean, stack):
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         site.add_haproxy()
         _install_previous_release(site, stack)
         site.sh(_HALF_WAY)
+        _turn_evidence_on(site)
+        _move_in(site)
         site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  timeout: 1h\n")
         site.sh("vault-bridge deploy")
         # The new release must renew this credential while the test runs.
@@ -452,6 +481,7 @@ def test_a_rollout_and_a_lease_go_on_without_a_restart(run_directory, clean, sta
         site.sh("vault kv put secret/shop/db password=second")
         eventually(lambda: sorted(site.swarm.read("pair", "db_password")) == ["first", "second"])
         tasks, users, (lease,) = _all_tasks_of_users(site), _users(site), _leases(site)
+        former_records = _whole_evidence(site)
 
         files = site.sh("cat /etc/vault-bridge/bridge.y*")
         site.sh(f"{_upgrade_command().strip()} --dry-run")
@@ -478,6 +508,10 @@ def test_a_rollout_and_a_lease_go_on_without_a_restart(run_directory, clean, sta
         assert (_users(site), list(_leases(site))) == (users, [lease])
         login = json.loads(site.swarm.read("shop_worker", "shop_db")[0])
         assert not clean.login_error(login["username"], login["password"], database="shop")
+        records = _whole_evidence(site)
+        assert len(records) > len(former_records) > 0
+        hashes = [record["hash"] for record in former_records]
+        assert [record["hash"] for record in records[: len(hashes)]] == hashes
         assert site.refusals() == []
 
 
