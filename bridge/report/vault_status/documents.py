@@ -1,7 +1,7 @@
 """The status documents that the bridge writes to Vault, and that ``wait`` and ``list`` read.
 
 They are stored below ``<prefix>/<instance>/``. A stored document must still open after an upgrade,
-so give each new field a default, and never change a key. ``Field(alias=...)`` is the stored key.
+so give each new field a default, and never rename one: its name is the stored key.
 
 A version is identified by Vault's ``created_time``, since a path that is deleted counts from 1
 again.
@@ -10,11 +10,9 @@ again.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field, is_dataclass
 from functools import cache
-from typing import Annotated, Any, Literal, TypeVar
-
-from pydantic import Field, TypeAdapter
+from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
 
@@ -50,8 +48,8 @@ OutcomeState = Literal[
 class Version:
     """A version's number, and when Vault created it."""
 
-    version: Annotated[int, Field(alias="version")]
-    created: Annotated[str, Field(alias="created")]
+    version: int
+    created: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,10 +62,10 @@ class FreedValue:
         fields: Its fields whose values may be revoked. Empty if no record has their names.
     """
 
-    name: Annotated[str, Field(alias="name")]
-    docker_secret: Annotated[str, Field(alias="docker_secret")]
-    version: Annotated[int | None, Field(alias="version")]
-    fields: Annotated[tuple[str, ...], Field(alias="fields")] = ()
+    name: str
+    docker_secret: str
+    version: int | None
+    fields: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -125,20 +123,20 @@ class Outcome:
 class ServiceStatus:
     """One service of a secret, as in ``status --json``."""
 
-    name: Annotated[str, Field(alias="name")]
-    version: Annotated[int | None, Field(alias="version")]
-    state: Annotated[str, Field(alias="state")]
-    reason: Annotated[str, Field(alias="reason")]
+    name: str
+    version: int | None
+    state: str
+    reason: str
 
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
     """A certificate that is neither revoked nor expired; ``former`` says if it was replaced."""
 
-    version: Annotated[int, Field(alias="version")]
-    serial: Annotated[str, Field(alias="serial")]
-    expires: Annotated[str, Field(alias="expires")]
-    former: Annotated[bool, Field(alias="former")]
+    version: int
+    serial: str
+    expires: str
+    former: bool
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -193,50 +191,50 @@ class SecretStatus:
         steps: ``to_do`` with each step as a line.
     """
 
-    source: Annotated[str, Field(alias="source")]
-    rotate_on: Annotated[str | None, Field(alias="rotate_on")]
-    state: Annotated[str, Field(alias="state")]
-    reason: Annotated[str, Field(alias="reason")]
-    message: Annotated[str, Field(alias="message")]
-    vault_version: Annotated[int | None, Field(alias="vault_version")]
-    running_version: Annotated[int | None, Field(alias="running_version")]
-    unused: Annotated[tuple[int, ...], Field(alias="unused")]
-    services: Annotated[tuple[ServiceStatus, ...], Field(alias="services")]
-    rollout: Annotated[RolloutState, Field(alias="rollout")]
-    seen: Annotated[Version | None, Field(alias="seen")]
-    complete: Annotated[Version | None, Field(alias="complete")]
-    failed: Annotated[tuple[Version, ...], Field(alias="failed")]
-    former: Annotated[FormerValueState, Field(alias="former")]
-    summary: Annotated[str, Field(alias="summary")] = ""
-    to_do: Annotated[str, Field(alias="to_do")] = ""
-    kind: Annotated[str, Field(alias="kind")] = ""
-    since: Annotated[Version | None, Field(alias="since")] = None
-    before_since: Annotated[FormerValueState, Field(alias="before_since")] = "unchanged"
-    through: Annotated[int | None, Field(alias="through")] = None
-    fields: Annotated[tuple[str, ...], Field(alias="fields")] = ()
-    resumes: Annotated[str | None, Field(alias="resumes")] = None
-    certificates: Annotated[tuple[Certificate, ...], Field(alias="certificates")] = ()
-    created: Annotated[str | None, Field(alias="created")] = None
-    overdue: Annotated[bool | None, Field(alias="overdue")] = None
-    overdue_at: Annotated[str | None, Field(alias="overdue_at")] = None
-    expires: Annotated[str | None, Field(alias="expires")] = None
-    cause: Annotated[str | None, Field(alias="cause")] = None
-    error: Annotated[str, Field(alias="error")] = ""
-    replaced: Annotated[int | None, Field(alias="replaced")] = None
-    answers: Annotated[tuple[Version, ...] | None, Field(alias="answers")] = None
-    lost: Annotated[bool, Field(alias="lost")] = False
-    failing: Annotated[tuple[str, ...], Field(alias="failing")] = ()
-    unrevoked: Annotated[tuple[int, ...], Field(alias="unrevoked")] = ()
-    kept_users: Annotated[tuple[str, ...], Field(alias="kept_users")] = ()
-    tested: Annotated[bool, Field(alias="tested")] = False
-    unchecked: Annotated[str | None, Field(alias="unchecked")] = None
-    next_step: Annotated[str | None, Field(alias="next_step")] = None
-    steps: Annotated[tuple[str, ...], Field(alias="steps")] = ()
-    freed: Annotated[tuple[FreedValue, ...], Field(alias="freed")] = ()
-    vault_name: Annotated[str | None, Field(alias="vault_name")] = None
-    running_name: Annotated[str | None, Field(alias="running_name")] = None
-    running_outside_vault: Annotated[str | None, Field(alias="running_outside_vault")] = None
-    outcomes: Annotated[tuple[Outcome, ...] | None, Field(alias="outcomes")] = None
+    source: str
+    rotate_on: str | None
+    state: str
+    reason: str
+    message: str
+    vault_version: int | None
+    running_version: int | None
+    unused: tuple[int, ...]
+    services: tuple[ServiceStatus, ...]
+    rollout: RolloutState
+    seen: Version | None
+    complete: Version | None
+    failed: tuple[Version, ...]
+    former: FormerValueState
+    summary: str = ""
+    to_do: str = ""
+    kind: str = ""
+    since: Version | None = None
+    before_since: FormerValueState = "unchanged"
+    through: int | None = None
+    fields: tuple[str, ...] = ()
+    resumes: str | None = None
+    certificates: tuple[Certificate, ...] = ()
+    created: str | None = None
+    overdue: bool | None = None
+    overdue_at: str | None = None
+    expires: str | None = None
+    cause: str | None = None
+    error: str = ""
+    replaced: int | None = None
+    answers: tuple[Version, ...] | None = None
+    lost: bool = False
+    failing: tuple[str, ...] = ()
+    unrevoked: tuple[int, ...] = ()
+    kept_users: tuple[str, ...] = ()
+    tested: bool = False
+    unchecked: str | None = None
+    next_step: str | None = None
+    steps: tuple[str, ...] = ()
+    freed: tuple[FreedValue, ...] = ()
+    vault_name: str | None = None
+    running_name: str | None = None
+    running_outside_vault: str | None = None
+    outcomes: tuple[Outcome, ...] | None = None
 
     @property
     def unfinished_state(self) -> OutcomeState:
@@ -390,11 +388,9 @@ def pack_as_string(data: object) -> dict[str, str]:
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
 
 
-def stored_form(document: object) -> dict[str, Any]:
+def stored_form(document: Any) -> dict[str, Any]:
     """Return a document's fields under the keys that Vault stores."""
-    kind: type = type(document)
-    data: dict[str, Any] = _pydantic_adapter(kind).dump_python(document, by_alias=True)
-    return data
+    return asdict(document)
 
 
 def parse_status_document(kind: type[_T], data: object) -> _T | None:
@@ -402,12 +398,32 @@ def parse_status_document(kind: type[_T], data: object) -> _T | None:
     try:
         if isinstance(data, dict) and _PACKED in data:
             data = json.loads(str(data[_PACKED]))
-        document: _T = _pydantic_adapter(kind).validate_python(data)  # type: ignore[arg-type]
-    except (ValueError, RecursionError):
+        document: _T = _parse(kind, data)
+    except (TypeError, ValueError, RecursionError):
         return None
     return document
 
 
-@cache
-def _pydantic_adapter(kind: type) -> TypeAdapter[Any]:
-    return TypeAdapter(kind)
+_field_types = cache(get_type_hints)
+
+
+def _parse(kind: Any, data: object) -> Any:
+    """Return JSON data as the annotated type, without unknown keys; else raise ``TypeError``.
+
+    pydantic could do this, but importing it would take a fifth of the processor time of ``wait``.
+    """
+    if type(data) is kind:
+        return data
+    origin, parts = get_origin(kind), get_args(kind)
+    if type(None) in parts:
+        return None if data is None else _parse(parts[0], data)
+    if origin is Literal and data in parts:
+        return data
+    if origin is tuple and isinstance(data, list | tuple):
+        return tuple(_parse(parts[0], item) for item in data)
+    if origin is dict and isinstance(data, dict):
+        return {key: _parse(parts[1], value) for key, value in data.items()}
+    if isinstance(kind, type) and is_dataclass(kind) and isinstance(data, dict):
+        types = _field_types(kind)
+        return kind(**{key: _parse(types[key], data[key]) for key in types if key in data})
+    raise TypeError(kind)
