@@ -87,11 +87,11 @@ def test_init_imports_no_server_where_it_writes_a_file_only(tmp_path: Path) -> N
 def test_wait_imports_nothing_that_reads_a_configuration() -> None:
     modules = _modules_of("wait", "secret/db")
     assert "bridge.cli.wait.reader" in modules
-    assert modules & {"bridge.config", "bridge.sources.kind", "yaml", "docker"} == set()
+    assert modules & {"bridge.config", "bridge.sources.kind", "docker", *_READING} == set()
 
 
 def test_wait_imports_nothing_that_derives_a_status() -> None:
-    assert _modules_of("wait", "secret/db") & {"bridge.decide", "rich"} == set()
+    assert _modules_of("wait", "secret/db") & {"bridge.decide", "cryptography", *_WRITING} == set()
 
 
 def test_sync_imports_nothing_for_plans_and_no_library_of_an_unused_feature(config: str) -> None:
