@@ -73,6 +73,7 @@ class SimulatedBridge:
         servers = Settings(
             vault=VaultSettings(address="http://v", auth=TokenFile("")),
             docker=DockerSettings("unix:///d"),
+            poll_at_rest=1.0,
         )
         configuration = Configuration(desired_of("api"), servers)
         clock = TwoClocks(self._clock, self._clock)

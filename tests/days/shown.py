@@ -16,7 +16,6 @@ from bridge.model.configuration.desired import (
     Format,
     LeaseRules,
     Mapping,
-    Rollout,
 )
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
@@ -34,6 +33,7 @@ from tests.model.harness.bench import Bench
 from tests.model.harness.process import SETTINGS
 from tests.model.harness.status import Status
 from tests.support.commands import at_rest
+from tests.support.rollout_rules import serial_rollout
 
 LONGEST_SLEEP = 10
 """Seconds between two cycles while nothing changes."""
@@ -66,7 +66,7 @@ class Sidecar(Bench):
         self.desired = Desired(
             instance="default",
             secrets=tuple(_entry(row, name, services) for name, services in users.items()),
-            rollout=Rollout(
+            rollout=serial_rollout(
                 skips_unchanged=True,
                 scales_finished_jobs=True,
                 guesses_workers=guesses_workers,

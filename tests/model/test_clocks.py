@@ -20,7 +20,6 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.observe.swarm.read import read_swarm_view
@@ -31,6 +30,7 @@ from tests.model.harness.bench import Verdicts
 from tests.model.harness.clocks import Machine
 from tests.model.harness.runs import in_batches, run, run_batch, step
 from tests.support.fakes import Clock, FakeSwarm, FakeVault
+from tests.support.rollout_rules import serial_rollout
 
 HOUR = 3600.0
 LEASE = 120.0
@@ -67,12 +67,13 @@ class ClockModel:
         desired = Desired(
             instance="default",
             secrets=(secret,),
-            rollout=Rollout(bake=2.0, timeout=20.0),
+            rollout=serial_rollout(bake=2.0, timeout=20.0),
             retain=Retain(1, 0.0),
         )
         servers = Settings(
             vault=VaultSettings(address="http://v", auth=TokenFile("")),
             docker=DockerSettings("unix:///d"),
+            poll_at_rest=1.0,
         )
         configuration = Configuration(desired, servers)
         self.machines = [

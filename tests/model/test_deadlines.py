@@ -21,7 +21,6 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.configuration.notification import Topic
 from bridge.model.cycle.memory import Memory
@@ -47,6 +46,7 @@ from bridge.sources.static.source import StaticRoles
 from tests.model.harness.bench import Bench
 from tests.support.fakes import POISON
 from tests.support.fakes.leases import text_of
+from tests.support.rollout_rules import serial_rollout
 from tests.support.status_documents import build_status_documents
 
 TTL = 45.0
@@ -87,7 +87,7 @@ class Site(Bench):
         self.desired = Desired(
             instance="default",
             secrets=(db, *plain),
-            rollout=Rollout(bake=2.0, timeout=12.0),
+            rollout=serial_rollout(bake=2.0, timeout=12.0),
             retain=Retain(1, 0.0),
         )
         self.ends = self.clock() + LIFETIME
@@ -341,7 +341,7 @@ def test_a_short_outage_raises_no_alarm(kind, monkeypatch):
 @pytest.mark.parametrize("restarts", [False, True])
 def test_the_seal_comes_first_when_tasks_fail_during_a_rollout(restarts, monkeypatch):
     site = Site("dynamic", monkeypatch)
-    site.desired = replace(site.desired, rollout=Rollout(bake=100.0, timeout=200.0))
+    site.desired = replace(site.desired, rollout=serial_rollout(bake=100.0, timeout=200.0))
     site.vault.write("one", "sound")
     site.seconds_pass(10)
     site.sealed()

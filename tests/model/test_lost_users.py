@@ -12,13 +12,13 @@ from bridge.model.configuration.desired import (
     Format,
     LeaseRules,
     Mapping,
-    Rollout,
 )
 from bridge.model.stored.marks import QuarantineCause
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.judges.promises import Promises, ids
 from tests.support.fakes import POISON
+from tests.support.rollout_rules import serial_rollout
 
 TIMEOUT = 20.0
 
@@ -43,7 +43,7 @@ class LostUser(Promises):
             content=content,
             services=(Mapping("api", (FileFields("key"),)),),
         )
-        rollout = Rollout(bake=2.0, timeout=TIMEOUT)
+        rollout = serial_rollout(bake=2.0, timeout=TIMEOUT)
         self.desired = Desired(instance="default", secrets=(db, key), rollout=rollout)
         self.vault.leases.set_role("db", 36000.0, 1e6)
         self.vault.write("key", "one")

@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 
 from bridge.errors import AnswerLost, SwarmRefused
-from bridge.model.configuration.desired import Desired, FileFields, Retain, Rollout
+from bridge.model.configuration.desired import Desired, FileFields, Retain
 from bridge.model.stored.requests import pause_of
 from bridge.model.versions.labels import UNUSED
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
@@ -29,6 +29,7 @@ from tests.model.models.first_service import starting_with_one
 from tests.model.models.stack import Stack
 from tests.support.builders import wanted
 from tests.support.fakes import LATE, POISON
+from tests.support.rollout_rules import serial_rollout
 from tests.support.status_documents import build_status_documents
 
 SECRETS = {
@@ -78,7 +79,7 @@ class ManyGroups(Stack):
             wanted(name, *services, path=KvPath("", "kv", path), file=FileFields(name))
             for name, (path, services) in (SECRETS | self.shared).items()
         )
-        rollout = Rollout(max_in_flight=in_flight, bake=2.0, timeout=10.0, waves=waves)
+        rollout = serial_rollout(max_in_flight=in_flight, bake=2.0, timeout=10.0, waves=waves)
         self.desired = Desired(
             instance="default",
             secrets=tuple(secrets),

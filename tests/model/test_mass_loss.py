@@ -12,12 +12,12 @@ from bridge.model.configuration.desired import (
     Format,
     LeaseRules,
     Mapping,
-    Rollout,
 )
 from bridge.operate.requests import Operator
 from bridge.sources.database.source import DatabaseRole
 from tests.model.judges.promises import Promises, ids
 from tests.support.fakes import POISON
+from tests.support.rollout_rules import serial_rollout
 
 SERVICES = {"both": ("s1", "s2"), "c": ("s3",), "d": ("s4",), "e": ("s5",), "f": ("s6", "s1")}
 NAMES = sorted({name for names in SERVICES.values() for name in names})
@@ -28,7 +28,7 @@ class MassLoss(Promises):
     def __init__(self, failure_action):
         super().__init__()
         self.ids = {name: self.swarm.deploy(name, 2, failure_action) for name in SERVICES}
-        rollout = Rollout(max_in_flight=1, bake=2.0, timeout=TIMEOUT)
+        rollout = serial_rollout(max_in_flight=1, bake=2.0, timeout=TIMEOUT)
         secrets = tuple(map(self.secret, NAMES))
         self.desired = Desired(instance="default", secrets=secrets, rollout=rollout)
         for name in NAMES:

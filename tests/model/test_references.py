@@ -12,7 +12,6 @@ from bridge.model.configuration.desired import (
     DesiredSecret,
     Format,
     Mapping,
-    Rollout,
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import RollService
@@ -20,6 +19,7 @@ from bridge.model.swarm.service import Reference
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.references import CASES, Case, assert_changed_as_configured
+from tests.support.rollout_rules import serial_rollout
 
 
 class Rolled(Bench):
@@ -33,7 +33,9 @@ class Rolled(Bench):
             source=KvPath("", "kv", "db"),
             content=Content(format=Format.RAW, field="password"),
         )
-        self.desired = Desired(instance="default", secrets=(secret,), rollout=Rollout(bake=0.0))
+        self.desired = Desired(
+            instance="default", secrets=(secret,), rollout=serial_rollout(bake=0.0)
+        )
         self.vault.write("db", "one")
         self.cycle()
         for name, labels in (

@@ -6,13 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import (
-    Rollout,
-)
 from bridge.model.reasons import State
 from tests.model.harness.pair import Pair
 from tests.support.builders import shown
 from tests.support.fakes import LATE, POISON, Json
+from tests.support.rollout_rules import serial_rollout
 
 
 def rotated(action: str) -> Pair:
@@ -178,7 +176,7 @@ def test_a_version_gets_a_second_try_only_if_another_secret_may_cure_the_service
     paused: bool, tries: int
 ) -> None:
     pair = Pair("pause")
-    pair.desired = replace(pair.desired, rollout=Rollout(bake=11.0, timeout=20.0))
+    pair.desired = replace(pair.desired, rollout=serial_rollout(bake=11.0, timeout=20.0))
     sent: list[Json] = []
     pair.swarm.seen_update = lambda _id, _before, after: sent.append(after)
     if paused:

@@ -6,12 +6,13 @@ from itertools import pairwise
 import pytest
 
 from bridge.cli.wait.follow import poll_until_final
-from bridge.model.configuration.desired import Content, Format, Retain, Rollout
+from bridge.model.configuration.desired import Content, Format, Retain
 from bridge.model.versions.labels import FIELDS
 from bridge.servers.label_writes import write_labels
 from tests.model.harness.fields import current_version
 from tests.model.harness.operated import entry
 from tests.model.harness.several_fields import Waiting, assert_frees_nothing, revocable
+from tests.support.rollout_rules import serial_rollout
 
 FIRST = {"DB_PASSWORD": "db-1", "JWT_SECRET": "jwt-1", "STRIPE_KEY": "stripe-1"}
 FILES = tuple((name, Content(format=Format.RAW, field=name)) for name in FIRST)
@@ -32,7 +33,7 @@ class App(Waiting):
     def __init__(self, form):
         super().__init__(app=FIRST)
         secrets = tuple(replace(secret, aliases=()) for secret in FORMS[form])
-        self.configure(secrets=secrets, rollout=Rollout(bake=1.0))
+        self.configure(secrets=secrets, rollout=serial_rollout(bake=1.0))
         self.settle()
 
     def settle(self):

@@ -38,6 +38,7 @@ from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
+from tests.support.rollout_rules import serial_rollout
 
 _A = TypeVar("_A")
 
@@ -126,7 +127,7 @@ def task_of(service: Service, *docker_names: str, number: int = 1, **changes: An
 def desired_of(
     *services: str,
     secrets: Iterable[DesiredSecret] = (),
-    rollout: Rollout = Rollout(bake=2.0),
+    rollout: Rollout = serial_rollout(bake=2.0),
     retain: Retain = Retain(2, 0.0),
 ) -> Desired:
     """Return a configuration with the secret ``db`` for the services, or with other secrets."""

@@ -11,7 +11,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
-    Rollout,
     ServiceRule,
 )
 from bridge.operate.requests import Operator
@@ -19,6 +18,7 @@ from bridge.report.status.exits import exit_code
 from bridge.sources.kv.source import KvPath
 from tests.model.judges.promises import Promises, held_by, ids
 from tests.support.fakes import Failing
+from tests.support.rollout_rules import serial_rollout
 
 NANO = 10**9
 
@@ -55,12 +55,12 @@ class OneService(Promises):
         self.desired = Desired(
             instance="default",
             secrets=tuple(map(_secret, secrets)),
-            rollout=Rollout(bake=1.0, services=rules),
+            rollout=serial_rollout(bake=1.0, services=rules),
         )
         for name in secrets:
             self.vault.write(name, f"{name}1")
         self.cycles_come_to_rest()
-        self.desired = replace(self.desired, rollout=Rollout(services=rules, **rollout))
+        self.desired = replace(self.desired, rollout=serial_rollout(services=rules, **rollout))
         self.clock.now += 100
         self.sent.clear()
 

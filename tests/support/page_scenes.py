@@ -11,7 +11,7 @@ from typing import Any
 
 from bridge.decide.cycle import decide
 from bridge.model.configuration.auth.token_file import TokenFile
-from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.cycle.leadership import LeaderLeaseHolder
@@ -54,6 +54,7 @@ from bridge.report.http.answers import BridgeState
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
+from tests.support.rollout_rules import serial_rollout
 
 NOW = 1_800_000_000.0
 MINUTE, HOUR, DAY = 60.0, 3600.0, 86400.0
@@ -68,6 +69,7 @@ UI = "https://vault.example.net:8200"
 SETTINGS = Settings(
     vault=VaultSettings(address=UI, auth=TokenFile("token"), ui_address=UI),
     docker=DockerSettings("unix:///var/run/docker.sock"),
+    poll_at_rest=1.0,
 )
 
 SEALED = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
@@ -95,7 +97,7 @@ class Scene:
     def desired(self) -> Desired:
         """The configuration."""
         return Desired(
-            instance="production", secrets=tuple(self.secrets), rollout=Rollout(bake=30.0)
+            instance="production", secrets=tuple(self.secrets), rollout=serial_rollout(bake=30.0)
         )
 
     def bridge_state(self, query: str = "", **more: Any) -> BridgeState:

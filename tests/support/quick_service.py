@@ -10,7 +10,6 @@ from bridge.model.configuration.desired import (
     Format,
     LeaseRules,
     Mapping,
-    Rollout,
 )
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
@@ -20,6 +19,7 @@ from bridge.report.metrics.states import state_metrics
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
+from tests.support.rollout_rules import serial_rollout
 
 
 class QuickService(Bench):
@@ -35,7 +35,7 @@ class QuickService(Bench):
             services=(Mapping("api", (FileFields("db"),)),),
             lease=LeaseRules(1 / 3, None, None, 3.0, 40.0),
         )
-        rollout = Rollout(bake=5.0, timeout=20.0)
+        rollout = serial_rollout(bake=5.0, timeout=20.0)
         self.desired = Desired(instance="default", secrets=(secret,), rollout=rollout)
         if max_ttl:
             self.vault.leases.set_role("db", max_ttl, max_ttl)

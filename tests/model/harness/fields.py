@@ -14,7 +14,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.requests import AdoptionMatch
@@ -26,6 +25,7 @@ from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.model.harness.status import Status
 from tests.support.fakes import Json
+from tests.support.rollout_rules import serial_rollout
 
 SLOW_CYCLE = 10.0
 """Seconds for which ``wait`` sees each cycle's status, as on a loaded machine."""
@@ -76,7 +76,7 @@ class Application(Bench):
         self.desired = Desired(
             instance="default",
             secrets=(*secrets, _secret("key", "key", "other", alias=False)),
-            rollout=Rollout(bake=6.0, timeout=20.0, max_in_flight=2, skips_unchanged=skips),
+            rollout=serial_rollout(bake=6.0, timeout=20.0, max_in_flight=2, skips_unchanged=skips),
             retain=Retain(3, 0.0),
         )
 

@@ -15,7 +15,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.cycle.conditions import Condition
 from bridge.sources.kv.source import KvPath
@@ -24,6 +23,7 @@ from tests.support.commands import at_rest, run_command
 from tests.support.fakes import Json
 from tests.support.fakes.store import secrets_of
 from tests.support.requests import PATH, WITH_REQUESTS
+from tests.support.rollout_rules import serial_rollout
 
 
 def entry(name: str, path: str = "", **content: Any) -> DesiredSecret:
@@ -50,7 +50,10 @@ class Operated(Bench):
         super().__init__()
         self.specs: list[list[str]] = []
         self.desired = Desired(
-            instance="default", secrets=secrets, rollout=Rollout(bake=4.0), retain=Retain(2, 0.0)
+            instance="default",
+            secrets=secrets,
+            rollout=serial_rollout(bake=4.0),
+            retain=Retain(2, 0.0),
         )
         for path, fields in paths.items():
             self.vault.put(path, fields)

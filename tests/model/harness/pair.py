@@ -12,7 +12,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Retain,
-    Rollout,
 )
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.stored.marks import QuarantineCause
@@ -21,6 +20,7 @@ from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes import Json
+from tests.support.rollout_rules import serial_rollout
 
 
 class Pair(Bench):
@@ -41,7 +41,7 @@ class Pair(Bench):
                 )
                 for name in ("db", "key")
             ),
-            rollout=Rollout(bake=6.0, timeout=20.0),
+            rollout=serial_rollout(bake=6.0, timeout=20.0),
             retain=Retain(5, 0.0),
         )
         self.comes("db", "good")

@@ -11,7 +11,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.versions.labels import FIELDS
 from bridge.report.vault_status.verdict import WaitGoal
@@ -20,6 +19,7 @@ from bridge.sources.kv.source import KvPath
 from tests.model.harness.fields import current_version, wait
 from tests.model.harness.operated import Operated
 from tests.model.harness.status import Status
+from tests.support.rollout_rules import serial_rollout
 
 FIRST = {"DB_PASSWORD": "db-1", "JWT_SECRET": "jwt-1", "STRIPE_KEY": "stripe-1"}
 RAW = {name: Content(format=Format.RAW, field=name) for name in FIRST}
@@ -70,7 +70,7 @@ class App(Waiting):
         self.desired = Desired(
             instance="default",
             secrets=(*(secret(*item) for item in FORMS[form].items()), *more),
-            rollout=Rollout(bake=1.0, skips_unchanged=skips),
+            rollout=serial_rollout(bake=1.0, skips_unchanged=skips),
             retain=Retain(3, 0.0),
         )
         self.settle()

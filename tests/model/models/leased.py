@@ -18,7 +18,6 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
     Retain,
-    Rollout,
     Waves,
 )
 from bridge.model.configuration.probe import Probe
@@ -36,6 +35,7 @@ from tests.model.harness.runs import EITHER, step, tuples
 from tests.model.judges.promises import Promises
 from tests.support.fakes import LATE, POISON, Crash, Failing, Json
 from tests.support.fakes.leases import Lease
+from tests.support.rollout_rules import serial_rollout
 
 LEASED = {"db": ("a", "b"), "mq": ("b",)}
 SERVICES = {"a": ("db", "key"), "b": ("db", "mq")}
@@ -157,7 +157,7 @@ class LeasedMachine(Promises):
         self.desired = Desired(
             instance="default",
             secrets=(_with_source_kind(db, kind), mq, plain),
-            rollout=Rollout(
+            rollout=serial_rollout(
                 max_in_flight=in_flight, bake=2.0, timeout=TIMEOUT, rolls_back_all=everybody
             ),
             retain=Retain(1, 0.0),

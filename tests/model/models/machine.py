@@ -15,7 +15,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
     Waves,
 )
 from bridge.model.configuration.probe import Probe
@@ -29,6 +28,7 @@ from tests.model.harness.runs import EITHER, step, tuples
 from tests.model.judges.ledger import Ledger
 from tests.model.judges.promises import Promises, held_by
 from tests.support.fakes import FIRST, LATE, POISON, Crash, Failing, Json
+from tests.support.rollout_rules import serial_rollout
 
 NAMES = {"a": ("db",), "b": ("db", "key"), "c": ("key",)}
 WAVES: list[Waves] = [(), (("b",),), (("[ac]",), ("b",))]
@@ -115,7 +115,7 @@ class Machine(Promises):
                 )
                 for secret in ("db", "key")
             ),
-            rollout=Rollout(
+            rollout=serial_rollout(
                 max_in_flight=in_flight,
                 bake=2.0,
                 timeout=TIMEOUT,

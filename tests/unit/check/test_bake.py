@@ -3,9 +3,9 @@
 import pytest
 
 from bridge.check.bake import check_bake
-from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.health_check import seconds_until_any_health_check_fails
 from tests.support.builders import service_of
+from tests.support.rollout_rules import serial_rollout
 
 DEFAULTS = {"Test": ["CMD", "probe"]}
 QUICK = {"Interval": 2 * 10**9, "Timeout": 10**9, "Retries": 2}
@@ -15,17 +15,17 @@ SLOW = {"Retries": 10}
 @pytest.mark.parametrize(
     ("in_spec", "in_image", "rollout", "remedy"),
     [
-        (None, None, Rollout(), None),
-        (DEFAULTS, None, Rollout(), None),
-        (DEFAULTS, None, Rollout(bake=29.0), "`rollout.bake` or remove it"),
-        (DEFAULTS, None, Rollout(timeout=60.0), None),
-        (DEFAULTS | QUICK, None, Rollout(bake=29.0), None),
-        (None, DEFAULTS, Rollout(), None),
-        (None, DEFAULTS, Rollout(bake=29.0), "`rollout.bake` or remove it"),
-        (None, DEFAULTS | SLOW, Rollout(), "in its `healthcheck`"),
-        (None, DEFAULTS | SLOW, Rollout(bake=29.0), "`rollout.bake`"),
-        ({"Retries": 3}, DEFAULTS, Rollout(), None),
-        ({"Test": ["NONE"]}, DEFAULTS, Rollout(), None),
+        (None, None, serial_rollout(), None),
+        (DEFAULTS, None, serial_rollout(), None),
+        (DEFAULTS, None, serial_rollout(bake=29.0), "`rollout.bake` or remove it"),
+        (DEFAULTS, None, serial_rollout(timeout=60.0), None),
+        (DEFAULTS | QUICK, None, serial_rollout(bake=29.0), None),
+        (None, DEFAULTS, serial_rollout(), None),
+        (None, DEFAULTS, serial_rollout(bake=29.0), "`rollout.bake` or remove it"),
+        (None, DEFAULTS | SLOW, serial_rollout(), "in its `healthcheck`"),
+        (None, DEFAULTS | SLOW, serial_rollout(bake=29.0), "`rollout.bake`"),
+        ({"Retries": 3}, DEFAULTS, serial_rollout(), None),
+        ({"Test": ["NONE"]}, DEFAULTS, serial_rollout(), None),
     ],
 )
 def test_a_short_bake_gets_the_remedy_that_lengthens_it(in_spec, in_image, rollout, remedy):

@@ -13,7 +13,7 @@ from bridge.check.swarm import _require_manager, check_label_requests
 from bridge.check.vault import check_vault, token_role_faults
 from bridge.errors import Exit, SwarmUnreachable
 from bridge.model.configuration.auth.token_file import TokenFile
-from bridge.model.configuration.desired import KvLease, Rollout
+from bridge.model.configuration.desired import KvLease
 from bridge.model.configuration.settings import (
     Custody,
     DockerSettings,
@@ -39,8 +39,9 @@ from bridge.sources.database.kind import check_role_ttls
 from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, ROLE, desired_of, leased, wanted
+from tests.support.rollout_rules import serial_rollout
 
-ROLLOUT = Rollout(timeout=600.0)
+ROLLOUT = serial_rollout(timeout=600.0)
 
 
 @pytest.mark.parametrize(

@@ -91,7 +91,9 @@ def test_the_poll_period_depends_on_the_number_of_requests(
     interval: float | None, requests: int, level: Level, words: str
 ) -> None:
     vault = VaultSettings(address="https://vault", auth=TokenFile("t"), max_rps=10)
-    settings = Settings(vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval)
+    settings = Settings(
+        vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval, poll_at_rest=1.0
+    )
     (finding,) = check_poll_period(9, requests, settings)
     assert (finding.level, words in finding.message) == (level, True), finding.message
 

@@ -12,12 +12,12 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 from tests.support.status_documents import build_status_documents
 
 
@@ -39,7 +39,7 @@ class Shop(Bench):
             content=content if files else Content(format=Format.RAW, field="password"),
             services=(Mapping("api", entries),) if entries else (),
         )
-        rollout = Rollout(bake=1.0, skips_unchanged=self.skips)
+        rollout = serial_rollout(bake=1.0, skips_unchanged=self.skips)
         self.desired = Desired(
             instance="default", secrets=(secret,), rollout=rollout, retain=Retain(2, 0.0)
         )

@@ -9,7 +9,7 @@ import pytest
 
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.actions import (
     Annotate,
     CredentialStep,
@@ -43,6 +43,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials import static_scenes as static
 
 STEPS = pytest.mark.parametrize("step", [-7200.0, 7200.0])
@@ -87,7 +88,7 @@ def _leased_at(secret: DesiredSecret, *labels: dict[str, str], on: str = "db_v2"
 @STEPS
 def test_an_update_of_somebody_else_is_overdue_after_its_time(step: float) -> None:
     """Also where the engine's clock is hours off."""
-    desired = desired_of("api", rollout=Rollout(timeout=60.0))
+    desired = desired_of("api", rollout=serial_rollout(timeout=60.0))
     for off in (-7200.0, 0.0, 7200.0):
         service = service_of("api", "db_v1", update=UpdateState.UPDATING, update_started=NOW + off)
         world = world_of(document(2), [secret_of(1), secret_of(2)], [service])
@@ -149,7 +150,7 @@ def test_the_next_generation_after_a_failed_one_is_made_in_time(step: float) -> 
     secret = leased("api")
     mark = Quarantine(QuarantineCause.FAILURE, timestamp(NOW), "it failed").write()
     world = _leased_at(secret, {}, {quarantine_label_name("id-api"): mark}, on="db_v1")
-    desired = desired_of(secrets=[secret], rollout=Rollout(timeout=100.0))
+    desired = desired_of(secrets=[secret], rollout=serial_rollout(timeout=100.0))
     for later, issued in ((90.0, 0), (101.0, 1)):
         plan = _after_step(desired, world, step, later)
         assert len(actions_of(plan, MintGeneration)) == issued
@@ -169,7 +170,7 @@ def test_services_leave_a_static_role_before_vault_rotates_it(step: float) -> No
 @STEPS
 def test_bake_and_timeout_keep_counting(step: float) -> None:
     """Time observed before the step counts, and no second is counted twice."""
-    desired = desired_of("api", rollout=Rollout(bake=30.0, timeout=600.0))
+    desired = desired_of("api", rollout=serial_rollout(bake=30.0, timeout=600.0))
     record = RollRecord(before=(), index=9, at=timestamp(NOW)).write()
     service = service_of("api", "db_v2", index=12, update=UpdateState.COMPLETED)
     secrets = [secret_of(1), secret_of(2, labels={f"{ROLL}id-api": record})]

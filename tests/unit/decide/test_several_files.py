@@ -14,7 +14,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
@@ -23,6 +22,7 @@ from bridge.model.versions.labels import identity_labels
 from bridge.model.versions.source import hand_made_identity
 from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.files_shop import Shop
 
 
@@ -358,7 +358,7 @@ def test_a_version_knows_the_rotation_that_brought_its_content(unseen, last, sin
 
 def test_a_file_that_has_not_changed_needs_no_new_proof():
     shop = two_services("user", "password")
-    shop.desired = replace(shop.desired, rollout=Rollout(bake=1.0))
+    shop.desired = replace(shop.desired, rollout=serial_rollout(bake=1.0))
     shop.swarm.edit(shop.web, lambda spec: spec["Mode"]["Replicated"].update(Replicas=0))
     shop.write(password="p2")
     assert shop.former_value == "unused"

@@ -70,6 +70,7 @@ def test_cached_expiry_survives_a_failed_lookup_which_is_retried(
         vault=VaultSettings(address="http://v", auth=TokenFile("")),
         docker=DockerSettings("unix:///d"),
         http=HttpSettings(host="127.0.0.1", port=0),
+        poll_at_rest=1.0,
     )
     expiries: list[float | None] = []
 

@@ -8,7 +8,6 @@ from typing import Any, cast
 import pytest
 
 from bridge.errors import SwarmUnreachable
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.conditions import Condition, ServiceCondition
@@ -36,6 +35,7 @@ from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
 from tests.support.builders import PATH_CREATED, desired_of, leased, secret_of
 from tests.support.fakes import Clock, FakeSwarm
+from tests.support.rollout_rules import serial_rollout
 
 GOOD_ONE = {GOOD: PATH_CREATED}
 ROLLED_BACK = {
@@ -350,7 +350,7 @@ def test_resync_skips_a_version_with_the_configured_content() -> None:
 def test_a_rotation_that_waits_for_a_window_says_so_at_once() -> None:
     """The delay matters after a leak."""
     scene = _Scene()
-    closed = Rollout(windows=(Window.read("Mon 00:00-00:01", "UTC"),))
+    closed = serial_rollout(windows=(Window.read("Mon 00:00-00:01", "UTC"),))
     desired = desired_of(secrets=[leased("api")], rollout=closed)
     operator = Operator(cast("Swarm", scene.swarm), desired, clock=scene.clock)
     assert "It waits for a window until " in operator.rotate("db", "", at_once=True, first=False)

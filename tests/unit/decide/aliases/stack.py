@@ -12,7 +12,6 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.requests import AdoptionMatch
@@ -20,6 +19,7 @@ from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 
 NAMES = ("a", "b", "c")
 
@@ -39,7 +39,7 @@ class Stack(Bench):
             services=tuple(Mapping(name, (FileFields(),)) for name in NAMES),
             aliases=self.aliases,
         )
-        settings = Rollout(**{"bake": 2.0} | rollout)
+        settings = serial_rollout(**{"bake": 2.0} | rollout)
         self.desired = Desired(
             instance="default", secrets=(secret,), rollout=settings, retain=Retain(2, 0.0)
         )

@@ -15,7 +15,6 @@ from bridge.model.configuration.desired import (
     Format,
     LeaseRules,
     Mapping,
-    Rollout,
 )
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
@@ -26,6 +25,7 @@ from bridge.report.vault_status.inventory import row_exit_code
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
+from tests.support.rollout_rules import serial_rollout
 from tests.support.status_documents import build_status_documents
 
 CONTENT = Content(format=Format.RAW, field="password")
@@ -58,7 +58,9 @@ class Site(Bench):
         self.first_users = self.users()
 
     def configure(self, *secrets):
-        self.desired = Desired(instance="default", secrets=secrets, rollout=Rollout(bake=2.0))
+        self.desired = Desired(
+            instance="default", secrets=secrets, rollout=serial_rollout(bake=2.0)
+        )
         self.operator = Operator(self.swarm, self.desired, clock=self.clock)
         self.settle()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from bridge.model.configuration.desired import DesiredSecret, Rollout
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import (
     MintGeneration,
 )
@@ -29,6 +29,7 @@ from tests.support.builders import (
     seen,
     service_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 TIMEOUT = 600.0
 API = leased("api")
@@ -55,7 +56,7 @@ def plan_for(
     """Plan for the secret ``db`` and the service ``api`` that is on one of its generations."""
     services = [service_of("api", *([on] if on else []))]
     world = leased_world(secrets, services, views, **more)
-    desired = desired_of(secrets=[secret], rollout=Rollout(bake=2.0, timeout=TIMEOUT))
+    desired = desired_of(secrets=[secret], rollout=serial_rollout(bake=2.0, timeout=TIMEOUT))
     return plan_of(desired, world, memory)
 
 

@@ -16,7 +16,7 @@ from bridge.decide.credentials.generations import generations_by_name
 from bridge.decide.credentials.lifetimes import Lifetime
 from bridge.decide.credentials.stage import Generation, GenerationStage
 from bridge.decide.decision import Decision
-from bridge.model.configuration.desired import FileFields, Mapping, Rollout
+from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory
@@ -47,13 +47,14 @@ from tests.support.builders import (
     unmanaged_secret,
     wanted,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials import pipeline_scenes as pipeline
 from tests.unit.decide.credentials import static_scenes as static
 from tests.unit.decide.credentials.certificate_scenes import KEEPS
 from tests.unit.decide.rollout.damage_scenes import ENDED
 from tests.unit.decide.rollout.placement_scenes import THEN, record
 
-DYNAMIC = desired_of(secrets=[leased("api")], rollout=Rollout(timeout=600.0))
+DYNAMIC = desired_of(secrets=[leased("api")], rollout=serial_rollout(timeout=600.0))
 PIPELINE = desired_of(secrets=[replace(wanted("db", "api"), content=pipeline.HELD)])
 PIPELINE_PATHS = {PATH: document(2), ROLE: ROLE_TTLS}
 API = service_of("api", "db_v1")

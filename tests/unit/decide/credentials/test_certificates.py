@@ -11,7 +11,6 @@ from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.versions.command_messages import command_warnings
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
     Annotate,
@@ -64,6 +63,7 @@ from tests.support.builders import (
     service_of,
     task_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.certificate_scenes import (
     HOUR,
     ISSUER,
@@ -330,7 +330,7 @@ OF_REVOKED_ISSUER = seen(_OF_REVOKED, _OF_REVOKED)
 def test_certificate_of_a_revoked_former_issuer_is_replaced_behind_a_closed_window(revoked):
     views = {"db_v1": OF_REVOKED_ISSUER} if revoked else {}
     world = _world(certificate(1, 1), issuer=SECOND, views=views)
-    closed = Rollout(windows=(Window.read("22:00-04:00"),))
+    closed = serial_rollout(windows=(Window.read("22:00-04:00"),))
     plan = plan_of(desired_of(secrets=[leased("api", role=REVOKES)], rollout=closed), world)
     assert _issue_reasons(plan) == [Reason.LEASE_VANISHED] * revoked
     assert any(DEAD in note.put for note in actions_of(plan, Annotate)) == revoked

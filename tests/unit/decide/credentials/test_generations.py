@@ -10,7 +10,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name, with_credentials_to_issue
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.versions.target import find_target
-from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
@@ -58,11 +58,12 @@ from tests.support.builders import (
     seen,
     service_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.stage_scenes import GONE, old, quarantine_label, vanished_before
 
 NAMES = ("one", "two", "three", "four")
 ROLES = {name: DatabaseRole("", "database", name) for name in NAMES}
-ROLLOUT = Rollout(bake=2.0, timeout=600.0)
+ROLLOUT = serial_rollout(bake=2.0, timeout=600.0)
 
 
 def desired_with(*services: str, names: tuple[str, ...] = NAMES) -> Desired:

@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason, State
@@ -31,9 +30,12 @@ from tests.support.builders import (
     service_of,
     task_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.stage_scenes import issued_by, plan_for, quarantine_label, rotate
 
-DESIRED = desired_of(secrets=[leased("api", grace=30.0)], rollout=Rollout(bake=2.0, timeout=600.0))
+DESIRED = desired_of(
+    secrets=[leased("api", grace=30.0)], rollout=serial_rollout(bake=2.0, timeout=600.0)
+)
 IS_DEAD = {DEAD: "its user is gone"}
 ON_ONE = [service_of("api", "db_v1", update_started=NOW - 5000)]
 RENEWAL_DUE = {"db_v1": seen(life(350.0, 250.0))}

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, CreateSecret, MintGeneration, RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -33,6 +32,7 @@ from tests.support.builders import (
     service_of,
     wanted,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.pipeline_scenes import HELD, version
 
 GONE = seen(Gone(), Gone())
@@ -51,7 +51,7 @@ def planned(
 ) -> Plan:
     """Plan for two versions, given the lookup of the newest one's lease."""
     secret = replace(wanted("db", "api"), content=HELD)
-    desired = desired_of(secrets=[secret], rollout=Rollout(bake=2.0, timeout=TIMEOUT))
+    desired = desired_of(secrets=[secret], rollout=serial_rollout(bake=2.0, timeout=TIMEOUT))
     world = leased_world(
         [version(1), version(2)],
         [service_of("api", on)],

@@ -42,13 +42,14 @@ from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.setup.render import current_names
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import NOW, desired_of, service_of, task_of
+from tests.support.rollout_rules import serial_rollout
 
 ROLE = DatabaseRole("", "database", "app")
 HOUR = 3600.0
 DAY = 24 * HOUR
 DOCUMENT = RoleDocument(HOUR, 30 * DAY)
 GOOD = {"good": timestamp(NOW - DAY)}
-CLOSED = Rollout(bake=2.0, windows=(Window.read("Mon 00:00-00:01", "UTC"),))
+CLOSED = serial_rollout(bake=2.0, windows=(Window.read("Mon 00:00-00:01", "UTC"),))
 
 
 def leased(
@@ -111,7 +112,7 @@ def gone(*names: str) -> Memory:
     return Memory(vanished={f"id-{name}": NOW - 5 for name in names})
 
 
-def configured(*secrets: DesiredSecret, rollout: Rollout = Rollout(bake=2.0)) -> Desired:
+def configured(*secrets: DesiredSecret, rollout: Rollout = serial_rollout(bake=2.0)) -> Desired:
     """Return a configuration."""
     return desired_of(secrets=secrets, rollout=rollout)
 

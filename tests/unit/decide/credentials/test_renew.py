@@ -11,7 +11,7 @@ import pytest
 from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
 from bridge.decide.credentials.revoke import REVOCATION_OVERDUE_AFTER, VAULT_RETRY_PERIOD
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import DesiredSecret, Retain, Rollout
+from bridge.model.configuration.desired import DesiredSecret, Retain
 from bridge.model.cycle.actions import (
     Annotate,
     CredentialStep,
@@ -48,6 +48,7 @@ from tests.support.builders import (
     task_of,
     wanted,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.stage_scenes import GONE, quarantine_label, vanished_before
 
 API = leased("api", grace=30.0, overlap_max=1000.0)
@@ -69,7 +70,7 @@ def plan_for(
 ) -> Plan:
     """Plan for the secret ``db``."""
     world = leased_world(secrets, services, views, **more)
-    desired = desired_of(secrets=[secret], retain=retain, rollout=Rollout(bake=1e6))
+    desired = desired_of(secrets=[secret], retain=retain, rollout=serial_rollout(bake=1e6))
     return plan_of(desired, world, memory)
 
 
@@ -540,7 +541,7 @@ def test_rollout_target_of_this_cycle_is_not_retired() -> None:
 
 def test_refused_revocation_is_reported_with_vaults_message() -> None:
     """The credential may stay valid until the revocation succeeds."""
-    desired = desired_of(secrets=[API], retain=Retain(1, 0.0), rollout=Rollout(bake=1e6))
+    desired = desired_of(secrets=[API], retain=Retain(1, 0.0), rollout=serial_rollout(bake=1e6))
     secrets = [generation_secret(1, labels=RETIRED), generation_secret(2)]
     world = leased_world(secrets, [ON_TWO])
     (shorten,) = steps(plan_of(desired, world))

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import (
     MintGeneration,
@@ -45,6 +44,7 @@ from tests.support.builders import (
     service_of,
     shown,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.stage_scenes import (
     API,
     GONE,
@@ -235,7 +235,9 @@ def test_request_in_a_lockout_passes_a_closed_window() -> None:
     stranded = quarantine_label(QuarantineCause.SERVICE, "id-api", ago=0)
     secrets = [generation_secret(1), generation_secret(2, labels=stranded)]
     world = leased_world(secrets, [service_of("api", "db_v1")], {"db_v1": GONE}, **rotate(2))
-    desired = desired_of(secrets=[API], rollout=Rollout(windows=(Window.read("22:00-04:00"),)))
+    desired = desired_of(
+        secrets=[API], rollout=serial_rollout(windows=(Window.read("22:00-04:00"),))
+    )
     plan = plan_of(desired, world, vanished_before("db_v1"))
     assert issued_by(plan) == (3, Reason.ROTATION_ASKED)
 
@@ -535,7 +537,7 @@ def test_first_generation_is_issued_despite_a_rotate_request() -> None:
 def test_generation_waits_for_a_window_unless_the_former_expires_first() -> None:
     """Its rollout waits for the window too, and its lease would be spent waiting."""
     night = Window.read("22:00-04:00")
-    rollout = Rollout(bake=2.0, timeout=TIMEOUT, windows=(night,))
+    rollout = serial_rollout(bake=2.0, timeout=TIMEOUT, windows=(night,))
     due, ending = 4100.0, ROLE_TTLS.max_ttl - 2 * TIMEOUT + 1
     plans = {}
     for age in (due, ending):

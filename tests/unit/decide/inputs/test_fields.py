@@ -20,7 +20,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
-    Rollout,
     Tree,
 )
 from bridge.model.content.payload import Concealed
@@ -32,6 +31,7 @@ from bridge.report.status.exits import sync_exit_code
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 
 ALL = Content(format=Format.FILES, every_field=True)
 TREE = Tree(
@@ -56,7 +56,7 @@ class Shop(Bench):
             instance="default",
             secrets=(entry,) if entry else (),
             trees=() if entry else (TREE,),
-            rollout=Rollout(bake=3.0, skips_unchanged=True),
+            rollout=serial_rollout(bake=3.0, skips_unchanged=True),
         )
         self.fields = {}
         self.holds = set()

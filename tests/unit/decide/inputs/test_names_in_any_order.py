@@ -17,7 +17,6 @@ from bridge.model.configuration.desired import (
     DesiredSecret,
     Format,
     Retain,
-    Rollout,
     Tree,
 )
 from bridge.model.content.payload import Concealed
@@ -30,6 +29,7 @@ from bridge.report.vault_status.verdict import WaitGoal, WaitResult
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.model.harness.bench import Bench
 from tests.model.harness.status import Status
+from tests.support.rollout_rules import serial_rollout
 
 TREE = Tree(
     folder=KvPrefix("", "kv", "swarm"),
@@ -65,7 +65,7 @@ class Folder(Bench):
             instance="default",
             secrets=(tls, db),
             trees=(TREE,),
-            rollout=Rollout(bake=0.0),
+            rollout=serial_rollout(bake=0.0),
             retain=Retain(kept_versions, 0.0),
         )
         self.live = set()

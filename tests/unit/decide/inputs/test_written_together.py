@@ -14,7 +14,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
-    Rollout,
 )
 from bridge.model.cycle.actions import RollService
 from bridge.sources.kv.source import KvPath
@@ -23,6 +22,7 @@ from tests.model.harness.process import SETTINGS
 from tests.support.builders import actions_of
 from tests.support.commands import at_rest
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 
 
 class Paths(Bench):
@@ -43,7 +43,7 @@ class Paths(Bench):
             for name, services in services_by_secret.items()
         )
         self.desired = Desired(
-            instance="default", secrets=secrets, rollout=Rollout(bake=1.0, **rollout)
+            instance="default", secrets=secrets, rollout=serial_rollout(bake=1.0, **rollout)
         )
         for service in sorted({s for services in services_by_secret.values() for s in services}):
             self.swarm.deploy(service, 1, "rollback")

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import (
     CreateSecret,
     CredentialStep,
@@ -40,6 +39,7 @@ from tests.support.builders import (
     unmanaged_secret,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 TWO = desired_of("a", "b")
 
@@ -97,7 +97,7 @@ def test_label_write_in_backoff_keeps_sync_running() -> None:
     service = service_of("a", "db_v2")
     labels = {"vault-bridge.roll.id-a": '{"at": "t", "done": "t"}'}
     world = world_of(document(2), [secret_of(1), secret_of(2, labels=labels)], [service])
-    desired = desired_of("a", rollout=Rollout(bake=0.0))
+    desired = desired_of("a", rollout=serial_rollout(bake=0.0))
     plan = plan_of(desired, world)
     (note,) = plan.chains[0]
     memory = next_memory(

@@ -45,6 +45,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.certificate_scenes import ISSUER, REVOKES
 from tests.unit.decide.credentials.engine_scenes import QUEUE
 
@@ -75,12 +76,12 @@ def _duration(count: int, rollout: Rollout, **service: Any) -> float:
 @pytest.mark.parametrize(
     ("rollout", "seconds"),
     [
-        (Rollout(bake=30.0), 100 * 7 + 25),
-        (Rollout(bake=30.0, max_in_flight=10), 10 * 7 + 25),
-        (Rollout(bake=30.0, part_in_flight=0.5), 2 * 7 + 25),
-        (Rollout(bake=30.0, max_in_flight=500), 7 + 25),
-        (Rollout(bake=30.0, max_in_flight=500, waves=(("s0",),)), 2 * (7 + 25)),
-        (Rollout(bake=0.0), 100 * 7),
+        (serial_rollout(bake=30.0), 100 * 7 + 25),
+        (serial_rollout(bake=30.0, max_in_flight=10), 10 * 7 + 25),
+        (serial_rollout(bake=30.0, part_in_flight=0.5), 2 * 7 + 25),
+        (serial_rollout(bake=30.0, max_in_flight=500), 7 + 25),
+        (serial_rollout(bake=30.0, max_in_flight=500, waves=(("s0",),)), 2 * (7 + 25)),
+        (serial_rollout(bake=0.0), 100 * 7),
     ],
 )
 def test_the_duration_follows_the_places_the_waves_and_the_bake(
@@ -106,26 +107,26 @@ def test_the_duration_follows_the_places_the_waves_and_the_bake(
 def test_an_update_takes_as_long_as_the_latest_or_is_guessed(
     service: dict[str, Any], seconds: float
 ) -> None:
-    assert _duration(1, Rollout(bake=0.0), **service) == seconds
+    assert _duration(1, serial_rollout(bake=0.0), **service) == seconds
 
 
 def test_the_next_service_follows_the_last_task_and_not_the_wait_after_it() -> None:
     turn = 2 + 10 + 2
-    assert _duration(3, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 3 * turn + 30
+    assert _duration(3, serial_rollout(bake=30.0), desired_tasks=2, delay=10.0) == 3 * turn + 30
 
 
 def test_the_bake_overlaps_the_wait_after_the_last_task() -> None:
-    assert _duration(1, Rollout(bake=30.0), desired_tasks=2, delay=10.0) == 2 + 10 + 2 + 30
+    assert _duration(1, serial_rollout(bake=30.0), desired_tasks=2, delay=10.0) == 2 + 10 + 2 + 30
 
 
 def test_a_service_without_tasks_has_no_wait_that_shortens_its_bake() -> None:
-    assert _duration(1, Rollout(bake=30.0), desired_tasks=0, delay=10.0) == 1 + 30
+    assert _duration(1, serial_rollout(bake=30.0), desired_tasks=0, delay=10.0) == 1 + 30
 
 
 @pytest.mark.parametrize(("tasks", "seconds"), [(1, 2 + 190), (0, 1 + 30)])
 def test_a_task_must_outlast_the_health_check_that_its_image_may_have(tasks, seconds):
     service = {"desired_tasks": tasks, "may_be_unhealthy_after": 190.0}
-    assert _duration(1, Rollout(bake=30.0), **service) == seconds
+    assert _duration(1, serial_rollout(bake=30.0), **service) == seconds
 
 
 def test_the_rolls_that_follow_a_creation_are_changes() -> None:
@@ -173,14 +174,14 @@ def test_future_hold_is_forecast() -> None:
     forecast = _forecast(desired_of("api"), paused)
     assert [c.kind for c in forecast.changes] == [ChangeKind.CREATE]
     assert [(h.service, h.reason) for h in forecast.holds] == [("api", Reason.PAUSED)]
-    closed = Rollout(bake=2.0, windows=(Window.read("Mon 03:00-03:01", "UTC"),))
+    closed = serial_rollout(bake=2.0, windows=(Window.read("Mon 03:00-03:01", "UTC"),))
     forecast = _forecast(desired_of("api", rollout=closed), world)
     assert [c.kind for c in forecast.changes] == [ChangeKind.CREATE]
     assert forecast.counts["held"] + forecast.counts["under_way"] == 1
 
 
 def test_settling_delays_a_roll_and_takes_none_away() -> None:
-    rollout = Rollout(bake=2.0, settle=60.0)
+    rollout = serial_rollout(bake=2.0, settle=60.0)
     forecast = _forecast(desired_of("api", rollout=rollout), _api())
     assert _lines(forecast)[1:] == ["roll api: db_v1 -> db_v2"]
 

@@ -49,6 +49,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 DESIRED = desired_of("api", "worker")
 SERVICES = [service_of(name, "db_v1") for name in ("api", "worker")]
@@ -219,14 +220,16 @@ def test_failed_planned_rollout_is_rolled_back_and_another_service_is_left_alone
     )
     services = [service_of(name, "db_v2") for name in ("api", "other")]
     world = world_of(document(2), [secret_of(1, labels={GOOD: PATH_CREATED}), ill], services)
-    desired = desired_of("api", "other", rollout=Rollout(bake=2.0, max_in_flight=5))
+    desired = desired_of("api", "other", rollout=serial_rollout(bake=2.0, max_in_flight=5))
     plan = plan_of(desired, world)
     assert {roll.service_name for roll in actions_of(plan, RollService)} == {"api", "other"}
     kept = only_reviewed_changes(plan, world.swarm, FILE, {"id-api"})
     assert [roll.service_name for roll in actions_of(kept, RollService)] == ["api"]
 
 
-@pytest.mark.parametrize("rollout", [Rollout(), Rollout(starts_with_one=True, max_in_flight=5)])
+@pytest.mark.parametrize(
+    "rollout", [serial_rollout(), serial_rollout(starts_with_one=True, max_in_flight=5)]
+)
 def test_no_service_waits_for_an_update_that_is_not_in_the_plan(rollout: Rollout) -> None:
     deployed = (replace(SERVICES[0], index=11), SERVICES[1])
     world = replace(MIRRORED, swarm=replace(MIRRORED.swarm, services=deployed))

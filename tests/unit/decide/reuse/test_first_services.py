@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from bridge.model.configuration.desired import Desired, FileFields, Rollout
+from bridge.model.configuration.desired import Desired, FileFields
 from bridge.model.reasons import State
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.builders import wanted
 from tests.support.fakes import POISON
+from tests.support.rollout_rules import serial_rollout
 
 
 class Teams(Bench):
@@ -24,7 +25,7 @@ class Teams(Bench):
             secrets.append(
                 wanted(name, *services, path=KvPath("", "kv", name), file=FileFields("db"))
             )
-        rollout = Rollout(max_in_flight=99, bake=2.0)
+        rollout = serial_rollout(max_in_flight=99, bake=2.0)
         self.desired = Desired(instance="default", secrets=tuple(secrets), rollout=rollout)
         self.cycles_come_to_rest()
         self.configure_rollout(starts_with_one=True, max_in_flight=max_in_flight)

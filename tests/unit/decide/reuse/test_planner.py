@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Desired, FileFields, Retain, Rollout
+from bridge.model.configuration.desired import Desired, FileFields, Retain
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
@@ -14,6 +14,7 @@ from bridge.operate.requests import Operator
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.builders import wanted
+from tests.support.rollout_rules import serial_rollout
 
 
 class Crowd(Bench):
@@ -42,13 +43,13 @@ class Crowd(Bench):
         self.desired = Desired(
             instance="default",
             secrets=tuple(secrets),
-            rollout=Rollout(max_in_flight=size, bake=2.0),
+            rollout=serial_rollout(max_in_flight=size, bake=2.0),
             retain=Retain(1, 0.0),
         )
         self.rotate(*range(size))
         self.cycles_come_to_rest()
         self.clock.now += 700  # no task is recent any more
-        self.desired = replace(self.desired, rollout=Rollout(bake=2.0, **rollout))
+        self.desired = replace(self.desired, rollout=serial_rollout(bake=2.0, **rollout))
         for _ in range(3):
             self.cycle()
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.docker_secret import DockerSecret
@@ -23,11 +22,12 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 GOOD = {"vault-bridge.good": "t"}
 KEY = KvPath("", "secret", "apps/key")
 BOTH = desired_of(
-    secrets=[wanted("db", "api"), wanted("key", "api", path=KEY)], rollout=Rollout(bake=2.0)
+    secrets=[wanted("db", "api"), wanted("key", "api", path=KEY)], rollout=serial_rollout(bake=2.0)
 )
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service_kinds import with_service_kinds
@@ -20,9 +19,10 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
-SCALES = Rollout(scales_finished_jobs=True)
+SCALES = serial_rollout(scales_finished_jobs=True)
 MIGRATE = service_of("migrate", "db_v1", runs_once=True, stack="shop", written=NOW - 900)
 RECORD = "vault-bridge.roll.id-migrate"
 

@@ -15,7 +15,6 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
     Retain,
-    Rollout,
 )
 from bridge.model.configuration.window import Window
 from bridge.operate.requests import Operator
@@ -23,6 +22,7 @@ from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 
 FILE = {"Name": "db", "UID": "0", "GID": "0", "Mode": 0o444}
 
@@ -47,7 +47,7 @@ class Shop(Bench):
         self.desired = Desired(
             instance="default",
             secrets=(replace(secret("db", "canary", "api", leased=leased), **settings),),
-            rollout=Rollout(bake=1.0, timeout=20.0, waves=(("canary",),)),
+            rollout=serial_rollout(bake=1.0, timeout=20.0, waves=(("canary",),)),
             retain=Retain(5, 0.0),
         )
         self.vault.leases.set_role("db", 1e4, 1e5)

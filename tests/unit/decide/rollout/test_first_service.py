@@ -9,7 +9,6 @@ import pytest
 from bridge.config import load
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason
@@ -38,9 +37,10 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.wave_scenes import done, under_way
 
-RULES = Rollout(starts_with_one=True, max_in_flight=3, bake=30.0)
+RULES = serial_rollout(starts_with_one=True, max_in_flight=3, bake=30.0)
 NAMES = "abcde"
 DESIRED = desired_of(*NAMES, rollout=RULES)
 IS_GOOD = {GOOD: PATH_CREATED}
@@ -142,7 +142,7 @@ def test_the_others_follow_once_all_tasks_run_and_one_has_for_the_monitor_period
 
 
 def test_a_service_gives_up_its_place_at_that_moment_without_the_key_too():
-    desired = replace(DESIRED, rollout=Rollout(max_in_flight=1))
+    desired = replace(DESIRED, rollout=serial_rollout(max_in_flight=1))
     world = updating(("db_v2", 3, {}), FRESH)
     assert rolled(after(desired, world, 0, 1)[0]) == ""
     assert rolled(after(desired, world, 0, 1, 2)[0]) == "b"
@@ -243,7 +243,7 @@ def test_each_version_has_its_own_first_service_and_an_update_waits_for_all(has,
 def test_the_services_of_a_paused_secret_widen_no_other_rollout():
     has = {f"{secret}{number}": secret for secret in ("db", "key") for number in range(8)}
     desired, world = two_secrets(**has)
-    desired = replace(desired, rollout=Rollout(part_in_flight=0.25))
+    desired = replace(desired, rollout=serial_rollout(part_in_flight=0.25))
     assert len(actions_of(plan_of(desired, world), RollService)) == 4
     paused = replace(world.swarm, pauses={"key": Pause(PATH_CREATED, "an operator")})
     assert rolled(plan_of(desired, replace(world, swarm=paused))) == "db0db1"

@@ -8,7 +8,7 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.step import plan_rollouts
 from bridge.decide.services.files import service_files_of
 from bridge.decide.versions.target import find_target
-from bridge.model.configuration.desired import FileFields, Rollout
+from bridge.model.configuration.desired import FileFields
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.conditions import Hold
@@ -37,6 +37,7 @@ from tests.support.builders import (
     without_gap_marks,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.credentials.pipeline_scenes import HELD
 from tests.unit.decide.rollout.candidate_scenes import GOOD, KEY, quarantine, sent, versions
 from tests.unit.decide.services.unstarted_scenes import NO_IMAGE, NO_NODE, blocks, mark, opened
@@ -101,7 +102,7 @@ def test_expiring_credential_interrupts_only_an_overdue_update(age, forced):
 
 def test_rollout_outside_the_windows_is_announced():
     night = Window.read("22:00-04:00")
-    desired = desired_of("api", rollout=Rollout(windows=(night,)))
+    desired = desired_of("api", rollout=serial_rollout(windows=(night,)))
     decision = decide_with(world_with(GOOD, {}), desired, urgent=EXPIRING)
     assert (reasons(decision.notices), decision.holds) == ([Reason.FORCED_BY_EXPIRY], ())
 
@@ -182,7 +183,7 @@ def test_update_waits_a_minute_for_a_new_credential_that_could_share_it(age, is_
 
 
 def test_rollback_does_not_settle():
-    desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
+    desired = desired_of("api", rollout=serial_rollout(settle=10, settle_max=15))
     world = world_with(GOOD, quarantine(QuarantineCause.FAILURE), on="db_v2")
     assert sent(after(desired, world, 0, 1)[0]) == [["db_v1"]]
 
@@ -191,7 +192,7 @@ def test_own_service_waits_for_no_wave_if_nobody_else_has_the_secret():
     api = service_of("api", "db_v1")
     tasks = [task_of(api, "db_v1", container="c1")]
     world = world_of(document(2), versions("db", GOOD, {}), [api], tasks, container="c1")
-    desired = desired_of("api", rollout=Rollout(waves=(("canary",),)))
+    desired = desired_of("api", rollout=serial_rollout(waves=(("canary",),)))
     assert sent(plan_of(desired, world)) == [["db_v2"]]
 
 
@@ -360,7 +361,7 @@ def test_a_version_that_is_superseded_gets_no_further_try():
 
 
 def test_a_lost_file_is_restored_without_settling():
-    desired = desired_of("api", rollout=Rollout(settle=9000, settle_max=9000))
+    desired = desired_of("api", rollout=serial_rollout(settle=9000, settle_max=9000))
     secret = secret_of(1, labels=GOOD | opened(done="t"), age=100)
     world = world_of(document(1), [secret], [service_of("api")])
     assert sent(plan_of(desired, world)) == [["db_v1"]]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
@@ -30,9 +29,10 @@ from tests.support.builders import (
     without_gap_marks,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 KEY = KvPath("", "secret", "apps/key")
-ALL_BACK = Rollout(bake=2.0, rolls_back_all=True)
+ALL_BACK = serial_rollout(bake=2.0, rolls_back_all=True)
 EARLY = {"update_started": NOW - 1000, "monitor": 1.0}
 
 
@@ -57,7 +57,8 @@ def two_secrets(labels: dict[str, str], *, web: str = "key_v1", paused: bool = T
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
     fresh = task_of(other, web, state="running" if web == "key_v1" else "starting")
     desired = desired_of(
-        secrets=[wanted("db", "api"), wanted("key", "web", path=KEY)], rollout=Rollout(bake=2.0)
+        secrets=[wanted("db", "api"), wanted("key", "web", path=KEY)],
+        rollout=serial_rollout(bake=2.0),
     )
     paths = {PATH: document(2), KEY: document(2)}
     return plan_of(desired, world_of(paths, secrets, [api, other], [died, fresh]))
@@ -93,7 +94,7 @@ def beside_another_rollout(first: dict[str, str], *, api: str = "db_v1") -> Plan
         tasks.append(task_of(services[-1], held, state="running" if "v1" in held else "starting"))
     entries = [leased("api", "jobs"), wanted("key", "web", path=KEY)]
     world = leased_world(secrets, services, lives={ROLE: ROLE_TTLS, KEY: document(2)}, tasks=tasks)
-    return plan_of(desired_of(secrets=entries, rollout=Rollout(bake=2.0)), world)
+    return plan_of(desired_of(secrets=entries, rollout=serial_rollout(bake=2.0)), world)
 
 
 def test_only_a_leaked_credential_is_replaced_beside_an_ordinary_rollout() -> None:
@@ -128,7 +129,7 @@ def test_failed_service_that_waits_for_the_next_version_is_not_in_flight() -> No
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
     failed = secret_of(2, labels={**rolling("api"), **everywhere})
     secrets = [secret_of(1, labels=FAILED), failed, secret_of(3)]
-    rollout = Rollout(bake=2.0, rolls_back_all=True, waves=(("first",), ("api",)))
+    rollout = serial_rollout(bake=2.0, rolls_back_all=True, waves=(("first",), ("api",)))
     world = world_of(document(3), secrets, [first, api], [died, task_of(first, "db_v1")])
     plan = plan_of(desired_of("first", "api", rollout=rollout), world)
     assert rolls(plan) == ["first"]

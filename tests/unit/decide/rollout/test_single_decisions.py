@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import FileFields, Rollout
+from bridge.model.configuration.desired import FileFields
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
@@ -35,6 +35,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.candidate_scenes import (
     BOTH,
     GOOD,
@@ -66,7 +67,7 @@ def plan_on_alias(secrets, services, tasks=None):
     alias = replace(unmanaged_secret("db"), labels=alias_labels("default", "db", "", "id-db_v1"))
     world = world_of(document(len(secrets)), [*secrets, alias], services, tasks)
     secret = replace(wanted("db"), aliases=(("", "db"),))
-    desired = desired_of(secrets=[secret], rollout=Rollout(bake=2.0, max_in_flight=1))
+    desired = desired_of(secrets=[secret], rollout=serial_rollout(bake=2.0, max_in_flight=1))
     return plan_of(desired, replace(world, swarm=with_version_ids(world.swarm)))
 
 

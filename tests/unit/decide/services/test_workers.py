@@ -8,7 +8,6 @@ import pytest
 
 from bridge.decide.context import Context
 from bridge.decide.services.workers import usual_run_seconds, worker_exits_of
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, WakeUpdater
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
@@ -21,6 +20,7 @@ from tests.support.builders import (
     service_of,
     task_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.services.worker_scenes import (
     API,
     BAKED,
@@ -140,6 +140,6 @@ def test_tasks_that_were_told_to_stop_do_not_count_as_vanished():
 )
 def test_tasks_that_ended_with_their_machine_are_no_crash_loop(last, ago, rebooted, reason):
     tasks = slot(60, 60, last=last, ago=ago, state="failed", rebooted=rebooted)
-    desired = replace(DESIRED, rollout=Rollout(timeout=300.0))
+    desired = replace(DESIRED, rollout=serial_rollout(timeout=300.0))
     memory = Memory(met={(API.id, API.update_started): API.update_started})
     assert plan_of(desired, world(tasks), memory).conditions[0].reason == reason

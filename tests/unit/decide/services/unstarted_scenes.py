@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
@@ -17,9 +16,10 @@ from tests.support.builders import (
     desired_of,
     reference,
 )
+from tests.support.rollout_rules import serial_rollout
 
 PROVEN = {GOOD: "2026-11-02T00:00:00Z"}
-ROLLOUT = Rollout(bake=2.0, timeout=60.0)
+ROLLOUT = serial_rollout(bake=2.0, timeout=60.0)
 DESIRED = desired_of("api", rollout=ROLLOUT)
 NO_NODE = "no suitable node (host-mode port already in use on 1 node)"
 NO_IMAGE = "No such image: shop:1"

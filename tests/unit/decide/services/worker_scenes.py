@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout, ServiceRule
+from bridge.model.configuration.desired import ServiceRule
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service_kinds import with_service_kinds
@@ -21,10 +21,11 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 GOOD = {"vault-bridge.good": "2026-11-02T00:00:00Z"}
 API = service_of("api", "db_v2", update_started=NOW - 3600, restart_delay=5.0)
-DESIRED = desired_of("api", rollout=Rollout(bake=30.0))
+DESIRED = desired_of("api", rollout=serial_rollout(bake=30.0))
 OPEN = RollRecord(before=(reference("db_v1").write(),), index=9, at=timestamp(NOW - 99), run=25.0)
 BAKED = replace(OPEN, done=timestamp(NOW - 50))
 
@@ -48,7 +49,7 @@ def world(tasks, record=BAKED, service=API):
     secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
     result = world_of(document(2), secrets, [service], tasks)
     rules = (ServiceRule(service.name, service.configured_kind),)
-    kinds = Rollout(guesses_workers=True, services=rules)
+    kinds = serial_rollout(guesses_workers=True, services=rules)
     return replace(result, swarm=with_service_kinds(result.swarm, kinds))
 
 

@@ -8,7 +8,6 @@ from bridge.decide.versions.approvals import (
     approval_of_waiting_version,
     merge_with_earlier_approval,
 )
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import MintGeneration, NoteState, RollService
 from bridge.model.reasons import Reason
@@ -36,6 +35,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.aliases.stack import Stack
 
 CLOSED = (Window.read("Mon 00:00-00:01", "UTC"),)
@@ -95,12 +95,12 @@ def test_an_approval_stays_until_its_version_is_mirrored():
     approvals = {"db": replace(TERMS, version=3, created=created(3))}
     secrets = [secret_of(1, labels={"vault-bridge.good": "t"}), secret_of(2)]
     world = world_of(document(2), secrets, [service_of("a", "db_v1")], approvals=approvals)
-    plan = plan_of(desired_of("a", rollout=Rollout(windows=CLOSED)), world)
+    plan = plan_of(desired_of("a", rollout=serial_rollout(windows=CLOSED)), world)
     assert not actions_of(plan, NoteState) + actions_of(plan, RollService)
 
 
 def test_a_requested_generation_is_issued_and_rolled_outside_windows():
-    desired = desired_of(secrets=[leased("api")], rollout=Rollout(windows=CLOSED))
+    desired = desired_of(secrets=[leased("api")], rollout=serial_rollout(windows=CLOSED))
     api, first = [service_of("api", "db_v1")], generation_secret(1)
     held = leased_world([first], api, operator_requests=ROTATE)
     assert not actions_of(plan_of(desired, held), MintGeneration)
@@ -121,7 +121,7 @@ def test_a_requested_generation_is_issued_and_rolled_outside_windows():
 @pytest.mark.parametrize(("rolled_back_at", "is_dropped"), [(NOW - 9, False), (NOW - 1, True)])
 def test_a_later_rollback_ends_the_approval_of_the_next_generation(rolled_back_at, is_dropped):
     """It cancels `rotate`, so the next generation may be a scheduled one, weeks later."""
-    desired = desired_of(secrets=[leased("api")], rollout=Rollout(windows=CLOSED))
+    desired = desired_of(secrets=[leased("api")], rollout=serial_rollout(windows=CLOSED))
     approval = replace(TERMS, version=3, created=NEXT_GENERATION, at=timestamp(NOW - 5))
     world = leased_world(
         [generation_secret(1), generation_secret(2)],

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Retain, Rollout
+from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import Annotate, CreateSecret, RemoveSecret, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
@@ -26,6 +26,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 OTHER = KvPath("", "secret", "apps/other")
 PROVED = {GOOD: "t"}
@@ -39,7 +40,7 @@ def planned(
     service: Service, *secrets: DockerSecret, unread: tuple[UnparsedObject, ...] = ()
 ) -> Plan:
     """Plan for the versions of ``db`` and one service, with some unreadable objects."""
-    desired = desired_of("api", rollout=Rollout(bake=0.0), retain=Retain(1, 0.0))
+    desired = desired_of("api", rollout=serial_rollout(bake=0.0), retain=Retain(1, 0.0))
     world = world_of(document(len(secrets)), secrets, [service], unread=unread)
     return plan_of(desired, world)
 

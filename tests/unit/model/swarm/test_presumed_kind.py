@@ -7,13 +7,14 @@ from math import inf
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.presumed_kind import kind_unknown_until
 from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
+from tests.support.rollout_rules import serial_rollout
 
 API = service_of("api", "db_v2", restart_delay=5.0)
 TIMER = replace(API, restart_delay=600.0)
@@ -53,7 +54,7 @@ def view(tasks, service=API, v1=GOOD, v2=GOOD):
 
 
 def presumed(swarm, **settings):
-    return with_service_kinds(swarm, Rollout(**settings)).services[0].counts_as
+    return with_service_kinds(swarm, serial_rollout(**settings)).services[0].counts_as
 
 
 @pytest.mark.parametrize(

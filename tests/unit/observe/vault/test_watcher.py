@@ -94,6 +94,7 @@ class _Scene:
             vault=VaultSettings(address="http://v", auth=TokenFile(""), max_rps=max_rps),
             docker=DockerSettings("unix:///d"),
             poll_interval=interval,
+            poll_at_rest=1.0,
         )
         desired = desired_of(secrets=[wanted(f"s{n}", path=path) for n, path in enumerate(PATHS)])
         vault = cast("Vault", self.vault)

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService, backoff_key_of
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
@@ -35,12 +34,13 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.rollout_scenes import rolls
 
 OWN = KvPath("", "secret", "ops/bridge")
 REFUSED = Unreadable(Reason.LOGIN_REFUSED, "Vault refused the AppRole login", everywhere=True)
 AWAY = Unreadable(Reason.VAULT_UNREACHABLE, "no answer", everywhere=True)
-MANY = Rollout(max_in_flight=3, bake=2.0)
+MANY = serial_rollout(max_in_flight=3, bake=2.0)
 
 
 def notes(plan: Plan, reason: Reason) -> list[Annotate]:
@@ -105,7 +105,7 @@ def test_own_service_does_not_wait_for_later_rotations() -> None:
     """Constant rotation of other secrets must not hold up the bridge's own credential."""
     later = _both(age=30.0)
     assert rolls(plan_of(DESIRED, later)) == ["bridge", "api"]
-    one_by_one = replace(DESIRED, rollout=Rollout(max_in_flight=1))
+    one_by_one = replace(DESIRED, rollout=serial_rollout(max_in_flight=1))
     assert rolls(plan_of(one_by_one, later)) == ["bridge"]
     in_flight = _both(age=30.0, api="db_v2", update=UpdateState.UPDATING, desired_tasks=2)
     assert rolls(plan_of(DESIRED, in_flight)) == ["bridge"]

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.probe import Probe
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
@@ -22,6 +21,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.aliases.stack import Stack
 from tests.unit.decide.rollout.candidate_scenes import GOOD, rolled, versions
 from tests.unit.decide.rollout.rollout_scenes import rolls
@@ -37,7 +37,7 @@ def updates(neighbours_state, own_tasks=None):
     tasks = [*tasks, task_of(web, "db_v2", state=neighbours_state)]
     world = world_of(document(2), [*versions("db", GOOD, labels), alias], [api, web], tasks)
     secret = replace(wanted("db", "api", "web"), aliases=(("", "db"),))
-    desired = desired_of(secrets=[secret], rollout=Rollout(max_in_flight=2))
+    desired = desired_of(secrets=[secret], rollout=serial_rollout(max_in_flight=2))
     return rolls(plan_of(desired, replace(world, swarm=with_version_ids(world.swarm))))
 
 

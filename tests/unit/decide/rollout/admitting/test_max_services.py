@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from bridge.model.configuration.desired import Desired, Rollout
+from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import NoteState, RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -35,6 +35,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 NAMES = ("a", "b", "c")
 SECRETS = [secret_of(1, labels={"vault-bridge.good": "t"}), secret_of(2)]
@@ -175,7 +176,7 @@ def test_approved_secret_is_rolled_while_another_is_held() -> None:
 def test_leaving_a_revoked_credential_needs_no_approval() -> None:
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     services = [service_of(name, "db_v1") for name in NAMES]
-    desired = desired_of(secrets=[leased(*NAMES)], rollout=Rollout(bake=2.0))
+    desired = desired_of(secrets=[leased(*NAMES)], rollout=serial_rollout(bake=2.0))
     for view, held in ((seen(), True), (seen(Gone(), Gone()), False)):
         world = leased_world(secrets, services, {"db_v1": view})
         memory = Memory(vanished={"id-db_v1": NOW - 5})

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import REVOKE_WITHOUT_GRACE
@@ -34,6 +33,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.candidate_scenes import (
     BOTH,
     DIED,
@@ -67,7 +67,7 @@ def test_another_secret_waits_only_for_the_start_of_a_long_bake(seconds, expecte
     secrets = [*versions("db", GOOD, rolled("db_v1")), *versions("key", GOOD, {})]
     service = service_of("api", "db_v2", "key_v1")
     world = world_of({PATH: document(2), KEY: document(2)}, secrets, [service])
-    plan, _ = after(replace(BOTH, rollout=Rollout(bake=300.0)), world, *range(seconds + 1))
+    plan, _ = after(replace(BOTH, rollout=serial_rollout(bake=300.0)), world, *range(seconds + 1))
     assert sent(plan) == expected
 
 
@@ -113,7 +113,7 @@ def test_lost_file_does_not_wait_for_a_candidate() -> None:
 def test_expiring_or_leaked_credential_does_not_wait_for_a_candidate() -> None:
     """The service would be locked out."""
     key = wanted("key", "api", path=KEY)
-    desired = desired_of(secrets=[leased("api"), key], rollout=Rollout(bake=2.0))
+    desired = desired_of(secrets=[leased("api"), key], rollout=serial_rollout(bake=2.0))
     secrets = [generation_secret(1), generation_secret(2, good=False)]
     secrets += versions("key", GOOD, rolled("key_v1"))
     service = service_of("api", "db_v1", "key_v2", **MOVES)

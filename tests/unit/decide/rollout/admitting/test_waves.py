@@ -10,7 +10,7 @@ import pytest
 
 from bridge.check.swarm import check_waves
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.model.configuration.desired import Rollout, Waves, wave_index_of
+from bridge.model.configuration.desired import Waves, wave_index_of
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -38,6 +38,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.wave_scenes import done, under_way
 
 CANARY: Waves = (("worker",), ("api", "web_*"))
@@ -56,7 +57,7 @@ def in_waves(
         for name, on in services.items()
     ]
     world = world_of(document(2), [secret_of(1), secret_of(2, labels=labels)], specs, **swarm)
-    desired = desired_of(*services, rollout=Rollout(max_in_flight=9, bake=2.0, waves=CANARY))
+    desired = desired_of(*services, rollout=serial_rollout(max_in_flight=9, bake=2.0, waves=CANARY))
     return plan_of(desired, world, memory)
 
 
@@ -136,7 +137,7 @@ def test_forecast_promises_no_rollout_behind_a_stuck_wave() -> None:
     memory = Memory(met={(stuck.id, stuck.update_started): NOW - 9999.0})
     services = [stuck, service_of("api", "db_v1", **EARLY)]
     world = world_of(document(2), [secret_of(1), secret_of(2)], services)
-    desired = desired_of("worker", "api", rollout=Rollout(bake=2.0, waves=CANARY))
+    desired = desired_of("worker", "api", rollout=serial_rollout(bake=2.0, waves=CANARY))
     forecast = forecast_changes(desired, world, plan_of(desired, world, memory), memory, NOW)
     assert forecast.changes == ()
     assert {hold.service: hold.reason for hold in forecast.holds} == {
@@ -187,7 +188,7 @@ def test_a_secret_has_waves_of_its_own_and_services_get_each_secret_in_its_turn(
     own = replace(wanted("key", "api", "worker", path=other), waves=(("api",),))
     desired = desired_of(
         secrets=[wanted("db", "api", "worker"), own],
-        rollout=Rollout(max_in_flight=9, bake=2.0, waves=CANARY),
+        rollout=serial_rollout(max_in_flight=9, bake=2.0, waves=CANARY),
     )
     both = (("db", PATH), ("key", other))
     secrets = [secret_of(n, name=name, path=path) for n in (1, 2) for name, path in both]
@@ -199,7 +200,7 @@ def test_a_secret_has_waves_of_its_own_and_services_get_each_secret_in_its_turn(
 
 def test_expiring_credential_does_not_wait_for_waves() -> None:
     secret = leased("api", "worker")
-    rollout = Rollout(max_in_flight=9, bake=2.0, timeout=600.0, waves=CANARY)
+    rollout = serial_rollout(max_in_flight=9, bake=2.0, timeout=600.0, waves=CANARY)
     desired = desired_of(secrets=[secret], rollout=rollout)
     services = [service_of(name, "db_v1", **EARLY) for name in ("api", "worker")]
     both = [generation_secret(1), generation_secret(2, good=False)]
@@ -219,7 +220,9 @@ def test_a_percentage_is_a_part_of_the_services_that_are_concerned(
     idle = [service_of(f"idle{number}", "key_v1", **EARLY) for number in range(9)]
     other = KvPath("", "secret", "apps/other")
     key = wanted("key", *(service.name for service in idle), path=other)
-    desired = desired_of(secrets=[wanted("db", *names), key], rollout=Rollout(part_in_flight=part))
+    desired = desired_of(
+        secrets=[wanted("db", *names), key], rollout=serial_rollout(part_in_flight=part)
+    )
     good = {"vault-bridge.good": "2026-11-03T00:02:00Z"}
     secrets = [secret_of(1), secret_of(2), secret_of(1, name="key", path=other, labels=good)]
     world = world_of(
@@ -232,7 +235,7 @@ def test_a_percentage_is_a_part_of_the_services_that_are_concerned(
 
 def test_a_plan_shows_the_waves_in_their_order() -> None:
     """This includes the waves that are not rolled in the next cycle."""
-    desired = desired_of(*ALL, rollout=Rollout(max_in_flight=1, waves=CANARY))
+    desired = desired_of(*ALL, rollout=serial_rollout(max_in_flight=1, waves=CANARY))
     services = [service_of(name, "db_v1", **EARLY) for name in ALL]
     world = world_of(document(2), [secret_of(1), secret_of(2)], services)
     forecast = forecast_changes(desired, world, plan_of(desired, world), Memory(), NOW)
@@ -243,7 +246,7 @@ def test_a_plan_shows_the_waves_in_their_order() -> None:
 def test_a_check_finds_names_that_no_service_has() -> None:
     """A canary with a typo in its name would hold nobody."""
     own = replace(wanted("key", "api"), waves=(("a*",), ("gone",)))
-    desired = desired_of(secrets=[own], rollout=Rollout(waves=(("wroker",), ("api",))))
+    desired = desired_of(secrets=[own], rollout=serial_rollout(waves=(("wroker",), ("api",))))
     view = world_of(document(1), [], [service_of("api"), service_of("worker")]).swarm
     findings = [
         (finding.where, finding.message.split(",")[0]) for finding in check_waves(desired, view)

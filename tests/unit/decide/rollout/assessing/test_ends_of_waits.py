@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import State
@@ -24,6 +23,7 @@ from tests.support.builders import (
     world_of,
 )
 from tests.support.one_service import OneService
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.candidate_scenes import (
     GOOD,
     MOVES,
@@ -37,7 +37,7 @@ DESIRED = desired_of("api")
 
 
 def test_settling_ends_at_the_announced_time():
-    desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
+    desired = desired_of("api", rollout=serial_rollout(settle=10, settle_max=15))
     world = world_of(document(2), versions("db", GOOD, {}), [service_of("api", "db_v1")])
     memory = next_memory(desired, Memory(), world, (), NOW)
     (hold,) = plan_of(desired, world, memory).holds

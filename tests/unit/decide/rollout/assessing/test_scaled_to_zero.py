@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Desired, Retain, Rollout
+from bridge.model.configuration.desired import Desired, Retain
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -37,6 +37,7 @@ from tests.support.builders import (
     without_gap_marks,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.untried_scenes import PROVED, record
 
 OTHER = KvPath("", "secret", "apps/other")
@@ -119,7 +120,7 @@ def _crashing(labels: dict[str, str], *seconds: float) -> Plan:
     exited = task_of(service_of("api"), "db_v2", state="failed", desired_state="shutdown")
     exited = replace(exited, error="task: non-zero exit (3)")
     again = task_of(service_of("api"), "db_v2", number=2, state="ready")
-    desired = desired_of("api", rollout=Rollout(bake=2.0, timeout=4.0))
+    desired = desired_of("api", rollout=serial_rollout(bake=2.0, timeout=4.0))
     empty = one_service(service_of("api", "db_v2", index=11, desired_tasks=0), untried())
     _, memory = after(desired, empty, 0, 5000)  # the time without tasks does not count
     world = _scaled_up(exited, again, labels=labels)

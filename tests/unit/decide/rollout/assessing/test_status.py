@@ -8,7 +8,6 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, CreateSecret, RollService
 from bridge.model.cycle.memory import Memory, Outcome, Result
@@ -34,6 +33,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.rollout_scenes import GOOD, open_roll, rolls
 
 OTHER = KvPath("", "secret", "apps/other")
@@ -104,7 +104,7 @@ def test_never_more_than_max_in_flight_services_are_under_way() -> None:
         [secret_of(1), secret_of(2, labels=open_roll("a"))],
         [in_flight, *(service_of(name, "db_v1") for name in names[1:])],
     )
-    plan = plan_of(desired_of(*names, rollout=Rollout(max_in_flight=2)), world)
+    plan = plan_of(desired_of(*names, rollout=serial_rollout(max_in_flight=2)), world)
     assert rolls(plan) == ["b"]
     waiting = plan.conditions[0].services[-1]
     assert (waiting.name, waiting.reason) == ("c", Reason.WAITING_FOR_TURN)
@@ -136,7 +136,7 @@ def in_turn(
         [service, other],
         [*tasks, task_of(other, "db_v1")],
     )
-    desired = desired_of("a", "b", rollout=Rollout(max_in_flight=1, bake=bake))
+    desired = desired_of("a", "b", rollout=serial_rollout(max_in_flight=1, bake=bake))
     memory = Memory(met={(service.id, service.update_started): NOW - met})
     later = next_memory(desired, memory, world, (), NOW)
     return plan_of(desired, world, memory), plan_of(desired, world, later, NOW + 5)
@@ -208,7 +208,9 @@ def test_no_newer_version_is_sent_while_too_many_services_are_in_flight(
     most: int, rolled: list[str]
 ) -> None:
     """I7: a blocked rollback stops counting, another service begins, and then it is unblocked."""
-    plan = plan_of(desired_of("a", "b", rollout=Rollout(max_in_flight=most)), too_many_under_way())
+    plan = plan_of(
+        desired_of("a", "b", rollout=serial_rollout(max_in_flight=most)), too_many_under_way()
+    )
     assert rolls(plan) == rolled
     states = {(s.state, s.reason) for s in plan.conditions[0].services}
     waiting = {(State.ROLLING, Reason.WAITING_FOR_TURN)}
@@ -248,7 +250,7 @@ def test_a_service_bakes_until_its_tasks_have_stayed_up() -> None:
     """Converged is not done: the same tasks must stay for ``bake``."""
     service = service_of("api", "db_v2", index=11, update=UpdateState.COMPLETED)
     world = world_of(document(2), [secret_of(1), secret_of(2, labels=open_roll("api"))], [service])
-    desired = desired_of("api", rollout=Rollout(bake=10))
+    desired = desired_of("api", rollout=serial_rollout(bake=10))
     plan, memory = after(desired, world, 1, 9)
     assert plan.conditions[0].reason == Reason.BAKING
     assert plan.wake_at == pytest.approx(NOW + 11, abs=0.01)
@@ -261,7 +263,7 @@ def test_bake_is_never_shorter_than_the_service_s_own_monitor() -> None:
     """The engine may still roll back while it monitors."""
     service = service_of("api", "db_v2", index=11, monitor=30.0)
     world = world_of(document(2), [secret_of(1), secret_of(2, labels=open_roll("api"))], [service])
-    plan, _ = after(desired_of("api", rollout=Rollout(bake=0)), world, 0, 29)
+    plan, _ = after(desired_of("api", rollout=serial_rollout(bake=0)), world, 0, 29)
     assert plan.conditions[0].reason == Reason.BAKING
 
 
@@ -271,7 +273,7 @@ def test_other_tasks_start_the_bake_again() -> None:
     secrets = [secret_of(1), secret_of(2, labels=open_roll("api"))]
     first = world_of(document(2), secrets, [service], [task_of(service, "db_v2", number=1)])
     second = world_of(document(2), secrets, [service], [task_of(service, "db_v2", number=2)])
-    desired = desired_of("api", rollout=Rollout(bake=10))
+    desired = desired_of("api", rollout=serial_rollout(bake=10))
     _, memory = after(desired, first, 1, 9)
     plan, _ = after(desired, second, 12, 15, memory=memory)
     assert plan.conditions[0].reason == Reason.BAKING
@@ -394,7 +396,7 @@ def test_no_new_good_task_within_the_timeout_is_a_failure() -> None:
     world = world_of(
         document(2), [secret_of(1), secret_of(2, labels=open_roll("api"))], [service], [dead]
     )
-    desired = desired_of("api", rollout=Rollout(timeout=60))
+    desired = desired_of("api", rollout=serial_rollout(timeout=60))
     plan, memory = after(desired, world, *range(0, 61, 10))
     assert plan.conditions[0].reason == Reason.ROLLING
     plan, _ = after(desired, world, 62, memory=memory)
@@ -436,7 +438,7 @@ def test_inconsistent_read_does_not_restart_the_bake() -> None:
     """Somebody who writes labels all the time must not keep a version from becoming good."""
     service = service_of("api", "db_v2", index=11)
     secrets = [secret_of(1), secret_of(2, labels=open_roll("api"))]
-    desired = desired_of("api", rollout=Rollout(bake=10))
+    desired = desired_of("api", rollout=serial_rollout(bake=10))
     inconsistent = world_of(document(2), secrets, [replace(service, is_inconsistent=True)])
     consistent = world_of(document(2), secrets, [service])
     _, memory = after(desired, consistent, 1, 5)
@@ -557,7 +559,7 @@ def test_newer_version_interrupts_an_open_rollout() -> None:
 def test_settle_waits_for_changes_that_come_together_but_not_for_ever() -> None:
     """Quiet time counts from the last change, ``settle_max`` from the first."""
     world = world_of(document(2), [secret_of(1), secret_of(2)], [service_of("api", "db_v1")])
-    desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
+    desired = desired_of("api", rollout=serial_rollout(settle=10, settle_max=15))
     plan, memory = after(desired, world, 0, 9)
     assert plan.conditions[0].reason == Reason.SETTLING
     assert plan.wake_at == pytest.approx(NOW + 10, abs=0.01)
@@ -567,7 +569,7 @@ def test_settle_waits_for_changes_that_come_together_but_not_for_ever() -> None:
 
 def test_new_process_counts_settle_from_the_age_of_the_docker_secret() -> None:
     """Otherwise ``status``, always a new process, would never report any later hold."""
-    desired = desired_of("api", rollout=Rollout(settle=10, settle_max=15))
+    desired = desired_of("api", rollout=serial_rollout(settle=10, settle_max=15))
     for age, rolled_now in ((1.0, []), (11.0, ["api"])):
         new = secret_of(2, age=age)
         world = world_of(document(2), [secret_of(1), new], [service_of("api", "db_v1")])
@@ -659,7 +661,7 @@ def test_synced_swarm_gets_an_empty_plan() -> None:
 def test_no_rollout_begins_until_the_next_window_opens() -> None:
     """A rollback does not wait for a window."""
     night = Window.read("22:00-04:00")
-    desired = desired_of("api", rollout=Rollout(bake=2.0, windows=(night,)))
+    desired = desired_of("api", rollout=serial_rollout(bake=2.0, windows=(night,)))
     world = world_of(
         document(2), [secret_of(1, labels=GOOD), secret_of(2)], [service_of("api", "db_v1")]
     )

@@ -10,7 +10,7 @@ from bridge.decide.rollout.binding.damage import (
     removed_version_ids_still_referenced,
     versions_that_may_repair_spec,
 )
-from bridge.model.configuration.desired import FileFields, Mapping, Rollout
+from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
@@ -37,6 +37,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.damage_scenes import (
     BLOCKED,
     ENDED,
@@ -54,7 +55,7 @@ UNTRIED = record("api", done=THEN, untried=True)
 UNREAD = (UnparsedObject("secret", "id-db_v9", "", "", "TypeError"),)
 CHOSEN = labels.CHOSEN + "id-api"
 _LATER = int(NOW // 60 + 360) % 1440
-OUTSIDE_WINDOW = Rollout(windows=(Window(frozenset(range(7)), _LATER, (_LATER + 1) % 1440),))
+OUTSIDE_WINDOW = serial_rollout(windows=(Window(frozenset(range(7)), _LATER, (_LATER + 1) % 1440),))
 
 
 def kv_world(api, *labels_of_versions, more=(), **swarm):

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory
@@ -29,6 +28,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 GOOD = {"vault-bridge.good": "2026-11-20T00:00:00Z"}
 ROLLED = {"vault-bridge.roll.id-api": RollRecord(before=(), index=1, at="t", done="t").write()}
@@ -44,7 +44,7 @@ def test_drifted_service_is_moved_back_or_held() -> None:
     world = moved_away()
     (roll,) = actions_of(plan_of(desired_of("api"), world), RollService)
     assert roll.reason == Reason.DRIFTED
-    holding = desired_of("api", rollout=Rollout(bake=2.0, holds_drift=True))
+    holding = desired_of("api", rollout=serial_rollout(bake=2.0, holds_drift=True))
     plan = plan_of(holding, world)
     assert not actions_of(plan, RollService)
     assert [hold.reason for hold in plan.holds] == [Reason.DRIFTED]
@@ -58,7 +58,9 @@ def test_reference_that_a_stack_deploy_removed_is_restored_soon() -> None:
     world = moved_away()
     bare = replace(world, swarm=replace(world.swarm, services=(service_of("api"),), tasks=()))
     night = Window.read("Mon 00:00-00:01", "UTC")
-    holding = desired_of("api", rollout=Rollout(bake=2.0, holds_drift=True, windows=(night,)))
+    holding = desired_of(
+        "api", rollout=serial_rollout(bake=2.0, holds_drift=True, windows=(night,))
+    )
     memory = Memory(rolls={("id-api", "id-db_v2"): tuple(NOW - 300 * n for n in range(9, -1, -1))})
     assert not actions_of(plan_of(holding, bare, memory, NOW + 9), RollService)
     (roll,) = actions_of(plan_of(holding, bare, memory, NOW + 11), RollService)

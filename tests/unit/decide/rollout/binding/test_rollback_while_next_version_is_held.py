@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import Rollout
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import RollService
 from bridge.model.reasons import Reason
@@ -26,6 +25,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 EARLY = {"update_started": NOW - 1000}
 AT_NIGHT = Window.read("01:00-02:00")
@@ -45,7 +45,7 @@ def plan_after_a_failure(max_services=None, rollout=None, **swarm):
     web = service_of("web", "db_v1", **EARLY)
     died = task_of(api, "db_v2", state="failed", desired_state="shutdown", error="exit 1")
     world = world_of(document(3), secrets, [api, web], [died, task_of(web, "db_v1")], **swarm)
-    desired = desired_of("api", "web", rollout=Rollout(max_in_flight=2, **(rollout or {})))
+    desired = desired_of("api", "web", rollout=serial_rollout(max_in_flight=2, **(rollout or {})))
     return plan_of(replace(desired, max_services=max_services), world)
 
 

@@ -11,7 +11,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
-    Rollout,
 )
 from bridge.model.reasons import State
 from bridge.model.stored.marks import QuarantineCause, quarantine_label_name
@@ -22,6 +21,7 @@ from tests.model.harness.bench import Bench
 from tests.support.fakes import POISON
 from tests.support.fakes.cluster import Cluster
 from tests.support.fakes.store import secrets_of
+from tests.support.rollout_rules import serial_rollout
 
 
 def entry(name, source, *services):
@@ -48,7 +48,7 @@ class Shop(Bench):
             entry("pair", StaticRoles("", "db", ("a", "b")), "api", "books"),
             entry("reports", DatabaseRole("", "db", "reports"), "books"),
         )
-        rollout = Rollout(bake=5.0, timeout=30.0, max_in_flight=2)
+        rollout = serial_rollout(bake=5.0, timeout=30.0, max_in_flight=2)
         self.desired = Desired(instance="default", secrets=secrets, rollout=rollout)
         self.cycles_come_to_rest()
 

@@ -11,7 +11,6 @@ import pytest
 
 from bridge.decide.cycle import decide, decide_with_steps
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
@@ -48,10 +47,11 @@ from tests.support.builders import (
     without_gap_marks,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.verdict_scenes import rolled
 
 GOOD = {"vault-bridge.good": "t"}
-FAST = Rollout(bake=2.0, timeout=60.0)
+FAST = serial_rollout(bake=2.0, timeout=60.0)
 
 
 def quarantine(by: QuarantineCause, service: str = "", **more: Any) -> dict[str, str]:
@@ -336,7 +336,7 @@ def test_old_task_that_is_slow_to_stop_is_no_failure() -> None:
 def test_a_bake_longer_than_the_timeout_is_no_failure() -> None:
     service = service_of("api", "db_v2", index=12, update=UpdateState.COMPLETED)
     world = one_service(service, rolled("api", "db_v1"))
-    rollout = Rollout(bake=200.0, timeout=60.0)
+    rollout = serial_rollout(bake=200.0, timeout=60.0)
     plan, _ = after(desired_of("api", rollout=rollout), world, *range(0, 150, 5))
     assert not marks(plan)
     assert plan.conditions[0].reason == Reason.BAKING

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.check.restarts import check_for_harmful_restarts
-from bridge.model.configuration.desired import Rollout, ServiceRule
+from bridge.model.configuration.desired import ServiceRule
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
@@ -31,6 +31,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 
 UPLOADS = RestartRisks(overlaps_on_mount=True)
 DATA = RestartRisks(overlaps_on_mount=True, seems_database=True)
@@ -42,7 +43,7 @@ FIRST = secret_of(1, labels={GOOD: timestamp(NOW - 9000)})
 RECORD = RollRecord(before=(reference("db_v1").recorded(),), index=9, at=timestamp(NOW - 50))
 OPEN = {f"{ROLL}id-srv": RECORD.write()}
 BAKED = {f"{ROLL}id-api": replace(RECORD, done=timestamp(NOW - 20)).write()}
-ROLLOUT = Rollout(bake=2.0, max_in_flight=5)
+ROLLOUT = serial_rollout(bake=2.0, max_in_flight=5)
 
 
 def failure(by=QuarantineCause.FAILURE, service="id-srv"):

@@ -8,7 +8,7 @@ import pytest
 
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message
-from bridge.model.configuration.desired import Rollout, ServiceKind, ServiceRule
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.cycle.actions import Annotate, RollService, backoff_key_of
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason, State
@@ -30,6 +30,7 @@ from tests.support.builders import (
     task_of,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.decide.rollout.job_scenes import GOOD, MIGRATE, RECORD, SCALES, at_zero, scene
 
 REPLICATED_JOB = replace(MIGRATE, runs_once=False, kind=ServiceMode.JOB, replicated_job=True)
@@ -74,7 +75,7 @@ def test_only_the_count_changes(mode, scaled):
 
 @pytest.mark.parametrize("service", [MIGRATE, REPLICATED_JOB])
 def test_a_job_at_0_is_updated_like_any_service_without_tasks(service):
-    plan = plan_of(*scene(replace(service, desired_tasks=0), Rollout()))
+    plan = plan_of(*scene(replace(service, desired_tasks=0), serial_rollout()))
     (roll,) = actions_of(plan, RollService)
     assert roll.count is None
 
@@ -106,7 +107,7 @@ def test_an_engine_whose_clock_is_ahead_delays_nothing():
 @pytest.mark.parametrize(
     ("service", "rollout", "advice"),
     [
-        (MIGRATE, Rollout(), "on_finished_job: scale_to_zero"),
+        (MIGRATE, serial_rollout(), "on_finished_job: scale_to_zero"),
         (MIGRATE, replace(SCALES, services=(ServiceRule("mig*", None, False),)), "scale_to_zero"),
         (replace(MIGRATE, kind=ServiceMode.JOB), SCALES, "on_finished_job"),
         (
@@ -149,7 +150,7 @@ def test_a_task_that_was_stopped_as_unhealthy_has_not_finished():
 def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_job():
     guess = RollRecord(before=(), index=1, at=timestamp(NOW - 600), job=True)
     labels = {RECORD: replace(guess, done=timestamp(NOW - 500)).write()}
-    own_key = Rollout(services=(ServiceRule("migrate", None, True),))
+    own_key = serial_rollout(services=(ServiceRule("migrate", None, True),))
     assert held(ON_FAILURE, own_key, labels=labels).state != State.SYNCED
     running = scene(replace(ON_FAILURE, completed=False), own_key, "running", labels=labels)
     (roll,) = actions_of(plan_of(*running), RollService)
@@ -255,7 +256,7 @@ def test_a_failed_run_is_reported_without_a_rollback_target(state, expected):
 
 
 def test_kind_job_protects_a_first_run_and_kind_server_replaces_the_guess():
-    as_job = Rollout(services=(ServiceRule("migrate", ServiceKind.JOB),))
+    as_job = serial_rollout(services=(ServiceRule("migrate", ServiceKind.JOB),))
     running = replace(ON_FAILURE, completed=False)
     assert held(running, as_job, state="running").reason == Reason.WOULD_RERUN
 
@@ -292,7 +293,9 @@ def test_the_timeout_or_a_sign_of_a_server_ends_the_first_run():
     assert is_rolled(replace(FIRST_RUN, created=NOW - 600))
     assert is_rolled(replace(FIRST_RUN, may_complete=False))
     for kind in (ServiceKind.SERVER, ServiceKind.WORKER):
-        assert is_rolled(FIRST_RUN, rollout=Rollout(services=(ServiceRule("migrate", kind),)))
+        assert is_rolled(
+            FIRST_RUN, rollout=serial_rollout(services=(ServiceRule("migrate", kind),))
+        )
 
 
 def test_an_attempt_after_a_failure_is_left_alone_but_a_service_that_is_down_is_not():
@@ -336,7 +339,7 @@ def test_a_job_with_completions_is_at_zero_only_if_it_allows_no_task(concurrent,
 
 
 def test_a_failed_job_that_is_held_shows_both_its_error_and_its_hold():
-    condition = held(MIGRATE, Rollout(), state="failed", error="task: non-zero exit (7)")
+    condition = held(MIGRATE, serial_rollout(), state="failed", error="task: non-zero exit (7)")
     assert (condition.state, condition.reason) == (State.DEGRADED, Reason.WOULD_RERUN)
     assert "code 7" in condition.message
     assert "on_finished_job" in condition.message

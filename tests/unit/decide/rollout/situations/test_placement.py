@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.guard import shown
-from bridge.model.configuration.desired import Retain, Rollout
+from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import Annotate, MintGeneration, RemoveSecret, RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
@@ -35,6 +35,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.check.nodes import node
 from tests.unit.decide.rollout.placement_scenes import (
     BAKED,
@@ -142,7 +143,7 @@ def test_a_wave_waits_for_it_only_if_it_is_the_only_canary(has_other_canary):
     services = [service_of("old", "db_v1", constraints=ON_PAUSED), service_of("web", "db_v1")]
     if has_other_canary:
         services.append(service_of("api", "db_v2"))
-    desired = desired_of("old", "web", rollout=Rollout(waves=(("old", "api"),)))
+    desired = desired_of("old", "web", rollout=serial_rollout(waves=(("old", "api"),)))
     plan = plan_of(desired, world_with(BAKED if has_other_canary else {}, services))
     assert rolled(plan) == (["web"] if has_other_canary else [])
 

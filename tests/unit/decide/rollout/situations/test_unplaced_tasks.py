@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from bridge.guard import shown
-from bridge.model.configuration.desired import Rollout
 from bridge.model.cycle.actions import RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import BlockedRollout, quarantine_label_name
@@ -24,6 +23,7 @@ from tests.support.builders import (
     service_of,
     task_of,
 )
+from tests.support.rollout_rules import serial_rollout
 from tests.unit.check.nodes import node
 from tests.unit.decide.rollout.placement_scenes import (
     ACTIVE,
@@ -41,7 +41,7 @@ from tests.unit.decide.rollout.placement_scenes import (
 )
 from tests.unit.decide.rollout.unplaced_scenes import EXPIRING
 
-QUICK = desired_of("api", rollout=Rollout(bake=2.0, timeout=5.0))
+QUICK = desired_of("api", rollout=serial_rollout(bake=2.0, timeout=5.0))
 GLOBAL = service_of("api", "db_v2", kind=ServiceMode.GLOBAL, desired_tasks=2)
 LEFT_BEHIND = task_of(GLOBAL, "db_v1", number=9, node=PAUSED.id, on_paused_node=True)
 REPLACED = task_of(GLOBAL, "db_v2", node=ACTIVE.id)
