@@ -256,7 +256,7 @@ def _build_desired_state(
     rollout = document.rollout
     match in_flight := rollout.max_in_flight:
         case None:
-            count, share = 5, 0.25
+            count, share = Rollout().max_in_flight, Rollout().part_in_flight
         case int():
             count, share = in_flight, 0.0
         case _:

@@ -476,9 +476,7 @@ DEFAULT_BAKE = 30.0
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Rollout:
-    """The configured rollout rules. Durations are in seconds.
-
-    ``config/schema.py`` has the defaults that users get.
+    """The rollout rules, with the defaults that users get. Durations are in seconds.
 
     Attributes:
         max_in_flight: The maximum number of services whose tasks are being replaced.
@@ -505,8 +503,8 @@ class Rollout:
             finished its update to it.
     """
 
-    max_in_flight: int = 1
-    part_in_flight: float = 0.0
+    max_in_flight: int = 5
+    part_in_flight: float = 0.25
     waves: Waves = ()
     settle: float = 0.0
     settle_max: float = 300.0
@@ -515,11 +513,11 @@ class Rollout:
     rolls_back_all: bool = False
     windows: tuple[Window, ...] = ()
     holds_drift: bool = False
-    skips_unchanged: bool = False
+    skips_unchanged: bool = True
     scales_finished_jobs: bool = False
     services: tuple[ServiceRule, ...] = ()
     guesses_workers: bool = False
-    starts_with_one: bool = False
+    starts_with_one: bool = True
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds for which tasks with a health check must stay up on a new version.

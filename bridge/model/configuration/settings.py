@@ -288,7 +288,7 @@ class Settings:
     vault: VaultSettings
     docker: DockerSettings
     poll_interval: float | None = None
-    poll_at_rest: float = 1.0
+    poll_at_rest: float = 30.0
     http: HttpSettings | None = None
     audit: AuditSettings | None = None
     notify: tuple[Receiver, ...] = ()

@@ -31,6 +31,7 @@ from bridge.model.configuration.desired import (
     TrailingNewline,
 )
 from bridge.model.configuration.notification import Receiver, Topic
+from bridge.model.configuration.settings import Settings, VaultSettings
 from bridge.sources.kv.source import KvPath
 from tests.unit.config.samples import BASE, CANARY, ROOT, Read
 
@@ -67,6 +68,15 @@ def test_the_example_is_accepted() -> None:
     assert password.services[0].files == (FileFields("db_password", "1000", "1000", 0o400),)
     assert password.services[1].files == (FileFields(),)
     assert config.content == Content(format=Format.JSON)
+
+
+def test_the_model_has_the_defaults_that_users_get(read: Read) -> None:
+    bare = read(BASE)
+    vault = bare.settings.vault
+    assert (bare.desired.rollout, bare.desired.retain) == (Rollout(), Retain())
+    assert bare.settings == Settings(
+        vault=VaultSettings(address=vault.address, auth=vault.auth), docker=bare.settings.docker
+    )
 
 
 def test_the_example_names_the_defaults(read: Read) -> None:
