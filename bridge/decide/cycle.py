@@ -26,9 +26,9 @@ from bridge.decide.rollout.step import RolloutDecision, plan_rollouts
 from bridge.decide.rollout.upkeep import plan_labels_and_pruning
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.status.summary import assemble_plan
+from bridge.decide.versions.adoption import with_adoptions_retried
 from bridge.decide.versions.choose import VersionDecision, choose_versions, find_targets
 from bridge.decide.versions.operators import plan_operator_requests
-from bridge.decide.versions.refused_adoptions import with_adoptions_retried
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan

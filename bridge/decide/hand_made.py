@@ -19,7 +19,6 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.hand_made import hand_made_names_in, write_hand_made_names
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, hand_made_secrets_in_use
@@ -83,7 +82,7 @@ def _hand_made_secrets_of_removed_entry(
 ) -> list[DockerSecret]:
     names: set[str] = set()
     for version in versions:
-        names.update(_base_names_of_files(version), hand_made_names_in(version))
+        names.update(_base_names_of_files(version), version.hand_made_names)
     return swarm.hand_made_secrets_named(sorted(names))
 
 
@@ -111,7 +110,7 @@ def record_hand_made_names(
             is_named_like_hand_made_version(n, docker_name) for n in usual
         ):
             names.add(docker_name)
-    if not names.issubset(hand_made_names_in(newest)):
+    if not names.issubset(newest.hand_made_names):
         why = f"it records that the hand-made {', '.join(sorted(names))} may have a former value"
-        put = {HAND_MADE: write_hand_made_names(names)}
+        put = {HAND_MADE: ",".join(sorted(names))}  # Docker allows no comma in a name
         yield Annotate.for_version(newest, reason=Reason.HAND_MADE_IN_USE, why=why, put=put)

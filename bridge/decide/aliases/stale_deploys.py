@@ -33,18 +33,19 @@ from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.retired import (
     HandMadeIdsByName,
     RetiredVersionUse,
+    has_lost_a_file,
     is_rolled_back_by_swarm,
     last_rollout_version_and_time,
     latest_use_of_retired_version,
+    seems_redeployed_with_same_files,
 )
-from bridge.decide.services.taken_files import has_lost_a_file, seems_redeployed_with_same_files
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import AskedBy, DesiredSecret
 from bridge.model.configuration.hand_made_names import belongs_to_other_entry
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import StaleDeploy
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import DEPLOY

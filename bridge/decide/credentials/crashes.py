@@ -24,8 +24,8 @@ from bridge.decide.credentials.stage import GenerationStage, generation_of
 from bridge.decide.credentials.usable import may_update_explain_failure
 from bridge.decide.versions.use import recent_failures_on, repeatedly_failing_tasks
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
+from bridge.model.swarm.service_kinds import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.view import SwarmView
 
 MAX_REISSUES_FOR_CRASHES = 3

@@ -17,7 +17,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.certificate_chains import has_outdated_ca_chain
 from bridge.decide.credentials.crashes import is_stalled_by_crashes, why_crashes_call_for_reissue
 from bridge.decide.credentials.orphaned_users import is_revocation_awaiting_role_fix
 from bridge.decide.credentials.shared_user import are_leases_of_one_user
@@ -30,15 +29,17 @@ from bridge.decide.credentials.usable import (
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Shell, Step
+from bridge.model.configuration.desired import Content
 from bridge.model.configuration.window import Window, next_window_opening
+from bridge.model.content.payload import fields_used
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import parse_nanoseconds, timestamp
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import KvDocument, StaticDocument
+from bridge.model.versions.documents import IssuerDocument, KvDocument, StaticDocument
 from bridge.model.versions.source import InvalidatedBy, Source
 
 MAX_ISSUE_TO_MIRROR_DELAY = 60.0
@@ -361,3 +362,23 @@ def idle_role_rotation_of(generation: Generation, context: Context) -> IdleRoleR
             imminent = not collides and at < context.now + 2 * context.rollout.timeout
             return IdleRoleRotation(name, at, futile, imminent, collides)
     return None
+
+
+def has_outdated_ca_chain(version: SecretVersion, content: Content, context: Context) -> bool:
+    """Return whether a certificate's Docker secret holds a CA chain that has changed in Vault."""
+    source, leased = version.identity.source, version.leased
+    issuer = context.vault.paths.get(source)
+    if not (isinstance(issuer, IssuerDocument) and issuer.chain and leased):
+        return False
+    if leased.chain:
+        has_changed = leased.chain != issuer.chain
+    else:
+        # Earlier releases recorded no chain. A CA that was signed later cannot be in the file.
+        has_changed = issuer.chain_signed > parse_seconds(version.identity.created)
+    if not has_changed:
+        return False
+    mirrored_at = context.memory.event_time(version.id, version.created, context.now)
+    if context.vault.queried_at(source) <= mirrored_at:
+        return False  # the read is older than the certificate, and so may be its chain
+    fields = fields_used(content)
+    return fields is None or "ca_chain" in fields

@@ -18,7 +18,7 @@ from bridge.decide.credentials.deadlines import (
     CredentialDeadline,
 )
 from bridge.decide.credentials.stage import GenerationStage
-from bridge.decide.credentials.validity import invalidity_text
+from bridge.decide.credentials.usable import invalidity_text
 from bridge.decide.decision import Decision, merge_decisions
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.conditions import Hold, LeaseCondition

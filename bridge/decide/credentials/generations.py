@@ -34,11 +34,11 @@ from bridge.decide.credentials.stage import (
     generation_of,
 )
 from bridge.decide.credentials.usable import (
+    invalidity_text,
     with_former_role_generations,
     with_leases_from_kv_checked,
     with_usable_generation,
 )
-from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.decision import Decision, merge_decisions
 from bridge.decide.versions.choose import MANY_MISSING_THRESHOLD
 from bridge.decide.versions.target import SecretTarget

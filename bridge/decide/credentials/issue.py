@@ -24,13 +24,13 @@ from collections.abc import Sequence
 from bridge.decide.context import Context
 from bridge.decide.credentials.crashes import consecutive_crash_reissues
 from bridge.decide.credentials.due import pending_rotate_on_request
+from bridge.decide.credentials.orphaned_users import label_of_inherited_users
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
     did_missing_credential_expire,
     expires_soon,
 )
-from bridge.decide.credentials.unconfirmed_users import label_of_inherited_users
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.target import SecretTarget

@@ -20,7 +20,6 @@ There are three limits:
 from __future__ import annotations
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.remembered_expiry import remembered_expiry
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.revoke import GRACE_TOLERANCE
 from bridge.decide.credentials.stage import (
@@ -28,6 +27,7 @@ from bridge.decide.credentials.stage import (
     GenerationStage,
     generation_of,
     lease_renewal_action,
+    remembered_expiry,
 )
 from bridge.decide.decision import Decision
 from bridge.model.configuration.desired import LeaseRules

@@ -11,13 +11,11 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule
-from bridge.decide.credentials.failed_revocations import (
-    hold_for_recorded_failure,
-    plan_label_of_failed_revocation,
-)
 from bridge.decide.credentials.orphaned_users import (
     hold_for_undropped_db_user,
+    may_revocation_keep_user,
     next_step_for_undropped_db_user,
+    next_step_to_note_unconfirmed_user,
     plan_recording_location_of_db_user,
     why_user_survives_revocation,
 )
@@ -45,12 +43,12 @@ from bridge.decide.credentials.stage import (
     lease_renewal_action,
     why_credential_was_lost,
 )
-from bridge.decide.credentials.unconfirmed_users import (
-    may_revocation_keep_user,
-    next_step_to_note_unconfirmed_user,
+from bridge.decide.credentials.unrevoked import (
+    hold_for_recorded_failure,
+    hold_if_due_revocation_is_skipped,
+    plan_label_of_failed_revocation,
 )
-from bridge.decide.credentials.unrevoked import hold_if_due_revocation_is_skipped
-from bridge.decide.credentials.validity import may_still_work
+from bridge.decide.credentials.usable import may_still_work
 from bridge.decide.decision import (
     EMPTY_DECISION,
     Decision,

@@ -39,12 +39,12 @@ from bridge.decide.credentials.stage import (
 from bridge.decide.credentials.usable import (
     failed_service_ids,
     has_generation_failed,
+    invalidity_text,
     is_rolled_back_by_operator,
     is_suspect,
     quarantines_caused_by_failures,
     usable_generations,
 )
-from bridge.decide.credentials.validity import invalidity_text
 from bridge.decide.versions.approvals import may_issue_outside_windows
 from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget, needs_recreating

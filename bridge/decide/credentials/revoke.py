@@ -18,8 +18,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.orphaned_users import may_revocation_keep_user
 from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep, lease_action
-from bridge.decide.credentials.unconfirmed_users import may_revocation_keep_user
 from bridge.decide.credentials.usable import (
     has_generation_failed,
     is_rolled_back_by_operator,

@@ -19,7 +19,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.remembered_expiry import remembered_expiry
 from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.model.cycle.actions import (
     CredentialStep,
@@ -27,6 +26,7 @@ from bridge.model.cycle.actions import (
     backoff_key_for_issuing,
     backoff_key_of,
 )
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
@@ -497,3 +497,12 @@ def lease_action(
         even_used=even_used,
         at=at,
     )
+
+
+def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
+    """Return the expiry that Vault last reported for a version's lease; None if not in memory."""
+    life = memory.lives.get(version.id)
+    # The end of a static password is only a schedule, which Vault may miss.
+    if life and version.leased and version.leased.is_tracked:
+        return life.expires_at
+    return None

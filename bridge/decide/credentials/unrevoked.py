@@ -1,12 +1,19 @@
-"""Report each revocation that is due, but that the bridge does not even attempt.
+"""Report each credential that should be revoked by now, but may still be valid.
 
 ``revoke`` reports the revocations that fail in Vault, and ``generations`` those that Vault refuses.
-An attempt that is never made leaves no error, so a retired user would stay valid unnoticed.
-There are three causes, and each gives the hold ``RevocationFailed``:
+This module covers two cases that would otherwise go unnoticed, each with the hold
+``RevocationFailed``.
+
+An attempt that the bridge never makes leaves no error. There are three causes:
 
 - An operator has asked for the revocation, but an alias that is no longer configured has the value.
 - The lease cannot be looked up, and the bridge revokes only what it knows to be its own.
 - Many secrets are missing at once, which suspends revocations.
+
+An attempt that fails shows only in a lookup in Vault, or to the leader that made it. A command such
+as `rotate --wait` has neither, so the failure is recorded in a label of the version. The one
+refused write that the leader stores for each secret would not do: while the database is away, that
+place is taken by the failure to issue the next credential.
 """
 
 from __future__ import annotations
@@ -14,14 +21,23 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.revoke import is_revocation_requested, is_revoked_by_bridge
-from bridge.decide.credentials.stage import Generation, GenerationStage
-from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
+from bridge.decide.credentials.revoke import (
+    failed_revocation_hold,
+    is_revocation_requested,
+    is_revocation_stuck,
+    is_revoked_by_bridge,
+)
+from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep, lease_action
+from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
+from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.cycle.actions import Annotate, CredentialStep, backoff_key_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.leased import REVOCATION_FAILED
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unknown
 
 _SUSPENDED_MESSAGE = (
@@ -130,3 +146,58 @@ def _not_revoked_message(version: SecretVersion, why: str) -> str:
     user = version.leased.user if version.leased else ""
     subject = f"the user {user}" if user else "the credential"
     return f"{subject} of {version.docker_name} is not revoked: {why}"
+
+
+# --- the label that records a failing revocation --------------------------------------------------
+
+
+FAILED_ROTATIONS_TO_REPORT = 4
+"""Tries to rotate a static role, within some seconds, after which its database counts as away."""
+
+
+def plan_label_of_failed_revocation(generation: Generation, context: Context) -> Decision:
+    """Return the action that records a failing revocation, or that removes an outdated record."""
+    version, leased = generation.stored, generation.stored.leased
+    if leased is None or context.vault.inferred:
+        return EMPTY_DECISION
+    reason = Reason.REVOCATION_FAILED
+    if not leased.revocation_failed and _is_revocation_failing(generation, context):
+        put = {REVOCATION_FAILED: timestamp(context.now)}
+        note = Annotate.for_version(version, reason=reason, why="its revocation fails", put=put)
+    elif leased.revocation_failed and _has_revocation_stopped_failing(generation):
+        why, drop = "its revocation no longer fails", frozenset((REVOCATION_FAILED,))
+        note = Annotate.for_version(version, reason=reason, why=why, drop=drop)
+    else:
+        return EMPTY_DECISION
+    return Decision(chains=each_action_in_own_chain(note))
+
+
+def hold_for_recorded_failure(
+    generation: Generation, next_step: NextStep, context: Context
+) -> Hold | None:
+    """Return the hold for a generation whose label says that its revocation fails; else None."""
+    leased = generation.stored.leased
+    if leased is None or not leased.revocation_failed:
+        return None
+    if next_step.decision.holds:
+        return None  # Vault was asked, and that step says more
+    if not context.vault.inferred and _has_revocation_stopped_failing(generation):
+        return None
+    return failed_revocation_hold(generation.stored)
+
+
+def _is_revocation_failing(generation: Generation, context: Context) -> bool:
+    version = generation.stored
+    if generation.lease is None or not generation.is_retired_or_lost:
+        return False
+    if version.leased and version.leased.lease:
+        return is_revocation_stuck(generation.lease, context.now)
+    rotation = lease_action(version, CredentialStep.ROTATE, Reason.RETIRING, "")
+    failure = context.memory.backoffs.get(backoff_key_of(rotation))
+    if failure is None or failure.reason != Reason.DATABASE_UNREACHABLE:
+        return False  # a refusal has a hold of its own, and so has an outage of Vault
+    return failure.tries >= FAILED_ROTATIONS_TO_REPORT
+
+
+def _has_revocation_stopped_failing(generation: Generation) -> bool:
+    return generation.lease_gone or generation.live  # a restore of Vault may revive a lease

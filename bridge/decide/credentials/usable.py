@@ -1,4 +1,9 @@
-"""Select the generations that services may use, and say why the others are held back."""
+"""Select the credentials that services may get, and say why the others are held back.
+
+Each credential that Vault has issued is a *generation*. Say that `db_v3` and `db_v4` each hold a
+database user. Services get `db_v4` once Vault has confirmed its lease. If somebody revokes that
+lease, no further service gets `db_v4`, and none is rolled back to it.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +11,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
+from bridge.decide.credentials.orphaned_users import (
+    may_revocation_keep_user,
+    why_user_survives_revocation,
+)
 from bridge.decide.credentials.stage import Generation, GenerationStage, expires_soon
-from bridge.decide.credentials.validity import may_still_work
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import SecretChange
@@ -259,3 +267,37 @@ def usable_generations(generations: Iterable[Generation]) -> list[Generation]:
     """
     live = [g for g in generations if g.live and not has_generation_failed(g.stored)]
     return [g for g in live if not is_rolled_back_by_operator(g.stored)] or live
+
+
+# --- whether a retired or lost credential is known to be invalid ----------------------------------
+
+
+def may_still_work(generation: Generation, context: Context) -> bool:
+    """Return whether a generation is retired or lost, but is not known to be invalid.
+
+    Decisions treat such a credential as unusable from the start. Messages must not: Vault may still
+    fail to revoke it, or may revoke its lease and leave the user.
+    """
+    version, leased = generation.stored, generation.stored.leased
+    if leased is None or not generation.is_retired_or_lost or generation.dead or leased.dead:
+        return False
+    if not _is_gone_in_vault(generation):
+        return True
+    if generation.stage != GenerationStage.ENDED and (
+        leased.user_left or why_user_survives_revocation(version, context.vault)
+    ):
+        return True
+    return may_revocation_keep_user(version, context.world)
+
+
+def invalidity_text(generation: Generation, context: Context) -> str:
+    """Return what is known of a credential that services must leave, as "is no longer valid"."""
+    if not may_still_work(generation, context):
+        return "is no longer valid"
+    if _is_gone_in_vault(generation):
+        return "has lost its lease"
+    return "is not yet revoked, but may stop working at any moment"
+
+
+def _is_gone_in_vault(generation: Generation) -> bool:
+    return generation.lease_gone or generation.stage == GenerationStage.ENDED

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bridge.model.advice.step import Setting, Step, Steps
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_kinds import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.view import SwarmView
 
 

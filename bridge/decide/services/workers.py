@@ -10,7 +10,7 @@ Say that the runs of `mailer` took 60 s on `db_v1`. On `db_v2`, an exit with 0 a
 timer is regular, since the extra run that a rollout starts may have little to do, and the next run
 is far off.
 
-A service of unknown kind is rolled as a worker too: see ``model/swarm/presumed_kind.py``.
+A service of unknown kind is rolled as a worker too: see ``model/swarm/service_kinds.py``.
 """
 
 from __future__ import annotations

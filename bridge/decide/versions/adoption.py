@@ -1,34 +1,46 @@
 """Adopt hand-made Docker secrets as versions of a secret.
 
-Adopting writes labels, and updates no service:
+Say that an operator runs `adopt`, to make the hand-made `old_pw` a version of `db`. The command
+stores a request. The bridge carries it out by writing labels, and updates no service:
 
 1. A Docker secret whose value equals a version in Vault becomes that version. Any other counts as
    older than all of Vault's versions: it is kept, and services can be rolled back to it.
 2. Adopted versions are good at once, since services have already run on them.
 3. A service on an older version would be updated to the newest. So the newer ones are quarantined
    for that service, as after ``docker service rollback``, until the next version or ``resume``.
+
+The guard allows those labels only if the entry of `db` lists `old_pw` in ``adopt_names``. While a
+request is pending, `db` does not rotate. So ``request_refused_by_guard`` marks it as refused, and
+``with_adoptions_retried`` makes it pending again once the configuration has other names. It thus
+does not matter whether `adopt` or the deploy of that configuration comes first.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from bridge.decide.context import Context
-from bridge.decide.versions.stack_owned import stack_labels_to_drop
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps, Write
-from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_hand_made_name
-from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.actions import Annotate, backoff_key_of
+from bridge.model.cycle.memory import Backoff
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.history import is_quarantine_from_adoption
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.replaced import ReplacedVersion, write_replaced_versions
-from bridge.model.stored.requests import OperatorRequest
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.swarm.allowed import secret_name_in_labels
+from bridge.model.swarm.engine_rights import GUARD_REFUSAL_PREFIX, guard_rule_in
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import (
     ADOPTED,
@@ -325,3 +337,113 @@ def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
     They are dropped when the bridge stops managing a hand-made Docker secret.
     """
     return frozenset(label for label in labels if label.startswith(PREFIX))
+
+
+# --- Docker secrets that a stack created from a `file:` -------------------------------------------
+
+
+def stack_labels_to_drop(docker_secret: DockerSecret) -> frozenset[str]:
+    """Return a set with the name of the label that ties a Docker secret to a stack.
+
+    `docker stack rm` removes the Docker secret unless that label is dropped. The set is empty if
+    the Docker secret belongs to no stack.
+    """
+    return frozenset({STACK_LABEL}).intersection(docker_secret.labels)
+
+
+def detach_from_stacks(instance: str, swarm: SwarmView) -> Iterator[Annotate]:
+    """Yield the writes that drop the stack label from each of the instance's Docker secrets."""
+    for docker_secret in swarm.secrets:
+        if STACK_LABEL not in docker_secret.labels:
+            continue
+        if name := secret_name_in_labels(docker_secret.labels, instance):
+            stack = docker_secret.labels[STACK_LABEL]
+            yield Annotate(
+                secret=name,
+                secret_id=docker_secret.id,
+                docker_name=docker_secret.name,
+                reason=Reason.SUPERSEDED,
+                why=f"it leaves the stack {stack}, so that `docker stack rm` keeps it",
+                drop=frozenset({STACK_LABEL}),
+            )
+
+
+# --- adoptions that the guard refuses -------------------------------------------------------------
+
+
+_UNCONFIGURED_SECRET_RULE = "name"  # noqa: S105 a message, not a value
+"""The rule by which the guard refuses a secret that is not in the guard's configuration."""
+
+
+def request_refused_by_guard(
+    secret: DesiredSecret, request: OperatorRequest, notes: Iterable[Annotate], context: Context
+) -> OperatorRequest | None:
+    """Return an ``adopt`` request marked as refused, if the guard has refused one of its writes.
+
+    The result is None otherwise, and for any other command.
+
+    Args:
+        notes: The label writes that carry out the request.
+    """
+    if request.do != RequestCommand.ADOPT:
+        return None
+    for note in notes:
+        backoff = context.memory.backoffs.get(backoff_key_of(note))
+        if backoff is None or backoff.until <= parse_seconds(request.at):
+            continue  # the failure of an earlier request says nothing about this one
+        rule = _refusing_guard_rule(backoff)
+        if rule is None:
+            continue
+        match = match_hand_made_name(secret, note.docker_name)
+        if match and match.is_adoptable:
+            remedy = "the guard has another configuration than the bridge"
+        else:
+            remedy = (
+                f"the bridge tries again once its entry {secret.name} below `secrets` has"
+                f" `adopt_names: [{note.docker_name}]`. For a secret of a tree, the command prints"
+                " the entry"
+            )
+        message = (
+            f"{GUARD_REFUSAL_PREFIX} `{rule}` does not allow it for {note.docker_name}: {remedy}"
+        )
+        return replace(request, refused=message, refused_with=secret.adopt_names)
+    return None
+
+
+def is_adoption_refused_by_guard(key: str, backoff: Backoff) -> bool:
+    """Return whether a failed action is an adoption's label write that the guard has refused.
+
+    That write is not retried, and the refused request already reports the failure.
+    """
+    return key.endswith(f" {Reason.ADOPTED}") and _refusing_guard_rule(backoff) is not None
+
+
+def _refusing_guard_rule(backoff: Backoff) -> str | None:
+    rule = guard_rule_in(backoff.message)
+    if rule == _UNCONFIGURED_SECRET_RULE:
+        return None  # as during a deploy; nothing of the secret can rotate until the guard has it
+    return rule
+
+
+def with_adoptions_retried(world: World, desired: Desired) -> World:
+    """Return ``world`` with refused ``adopt`` requests made pending again, if they may succeed now.
+
+    A request that the guard refused is tried again once the secret's ``adopt_names`` has changed.
+    It also becomes pending once its hand-made Docker secrets are gone, and then ends without a
+    write.
+    """
+    requests = world.swarm.operator_requests
+    if all(request.refused_with is None for request in requests.values()):
+        return world
+    revived = {}
+    for secret in desired.secrets:
+        request = requests.get(secret.name)
+        if request is None or request.refused_with is None:
+            continue
+        # Once the hand-made Docker secrets are removed, the request ends without a write.
+        is_left = any(adopted.secret_id in world.swarm.secret_by_id for adopted in request.adopts)
+        if request.refused_with != secret.adopt_names or not is_left:
+            revived[secret.name] = replace(request, refused="", refused_with=None)
+    if not revived:
+        return world
+    return replace(world, swarm=replace(world.swarm, operator_requests={**requests, **revived}))

@@ -22,12 +22,13 @@ memory. ``why_value_unavailable`` says when neither has it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
+from bridge.model.advice.step import Shell, Step
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.same_content import version_ids_with_same_bytes
@@ -419,3 +420,27 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
         return False  # the newest generation failed, so the retry budget decides on the next (I11)
     # Issue none while a newer generation is being tried: its value may yet fill the aliases.
     return [aliases.due] == _versions_usable_for_aliases(target, swarm, urgent=False)[:1]
+
+
+# --- aliases that are the last use of a value -----------------------------------------------------
+
+
+def leftover_aliases(versions: Iterable[SecretVersion], swarm: SwarmView) -> list[str]:
+    """Return the names of the aliases that hold ``versions``, if only aliases still use them.
+
+    The list is empty while a service's spec or a task has any of the versions. The bridge never
+    removes an alias for good, since it cannot see which stack files name it.
+    """
+    names: set[str] = set()
+    for version in versions:
+        if version.id in swarm.services_by_secret or version.id in swarm.tasks_by_secret:
+            return []
+        aliases = swarm.aliases_of(version.instance, version.secret)
+        names.update(alias.name for alias in aliases if alias.version_id == version.id)
+    return sorted(names)
+
+
+def alias_removal_step(names: Sequence[str]) -> Step:
+    """Return the advice to remove the named aliases with `docker secret rm`."""
+    remove = Shell(("docker", "secret", "rm", *names))
+    return Step("remove the alias", remove, when="no stack file names it")

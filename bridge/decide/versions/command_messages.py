@@ -11,11 +11,11 @@ from bridge.decide.versions.commands import (
     is_rolled_back,
     merge_with_pending,
     quarantines_lifted_by,
-    requested_rollback_target,
     service_ids_with_operator_quarantine,
+    updates_held_by_failed_release,
     versions_manually_replaced,
 )
-from bridge.decide.versions.held_by_release import updates_held_by_failed_release
+from bridge.decide.versions.rollback_targets import requested_rollback_target
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of

@@ -1,22 +1,32 @@
-"""Work out what an operator's command cancels, which quarantines it lifts, and its target.
+"""Say what an operator's command does to a secret's waiting request, and to its failed versions.
 
-A new request replaces the pending request of its secret. For example, `rollback` cancels a pending
-`rotate`. But `retry` and `resume` only lift quarantines, so a pending `rotate` is carried out after
-them.
+A command such as `vault-bridge rollback db` changes no service itself. It stores a *request* in a
+Docker config, and the leading bridge carries that out in its next cycle. Until then the request is
+*pending*. The command and the leader both ask this module, so the command can say what will happen.
+
+**Which request stays?** A secret has one pending request, and a new one replaces it: `rollback`
+cancels a pending `rotate`. But `retry` and `resume` cancel no `rotate`, which is carried out after
+them. See ``merge_with_pending``.
+
+**Which versions may services get again?** A version that is set aside has a *quarantine*, a label
+on its Docker secret that keeps it from one service or from all. `retry` lifts the quarantines that
+failed rollouts have caused, and `resume` those of an operator's rollback. See
+``quarantines_lifted_by``.
+
+**Which other updates does `retry` start?** Those of a service that somebody has moved off a version
+by hand, and those that wait because the deploy of a new image has failed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from bridge.decide.versions.rollback_targets import rollback_targets
-from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
-from bridge.model.stored.history import without_quarantines_from_adoption
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
-from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.releases import failed_release
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 
 _QUARANTINES_LIFTED_BY = {
@@ -105,166 +115,6 @@ def _pending_requests(pending: OperatorRequest | None) -> tuple[OperatorRequest,
     return pending.without_queue, *pending.then
 
 
-def default_rollback_target(
-    versions: Sequence[SecretVersion],
-    pending: OperatorRequest | None = None,
-    *,
-    facts_of: Callable[[SecretVersion], VersionFacts] = lambda _: VersionFacts(),
-    vault_is_ahead: bool = False,
-) -> SecretVersion | None:
-    """Return the version that ``rollback`` chooses without ``--to``; None if none is usable.
-
-    Args:
-        versions: The mirrored versions of a secret, newest first.
-        pending: The request that the leader has not carried out yet.
-        facts_of: A function that says whether a version is deleted in Vault or has an invalid
-            credential. By default only the version's labels are consulted.
-        vault_is_ahead: Whether Vault has a newer version that is not mirrored yet. The rollback
-            then leaves that version, and may choose the newest mirrored one.
-    """
-    current, earlier = _current_version_and_rollback_choices(
-        versions, pending, vault_is_ahead=vault_is_ahead
-    )
-    # An adoption's quarantine for a forgotten service says nothing against a version.
-    rejected_ids = {v.id for v in without_quarantines_from_adoption(versions) if v.quarantined}
-    last_good = next((v for v in earlier if v.counts_as_working and v.id not in rejected_ids), None)
-
-    def facts(version: SecretVersion) -> VersionFacts:
-        return replace(
-            facts_of(version),
-            is_directly_previous=last_good is None or version.order >= last_good.order,
-            is_quarantine_being_lifted=_does_request_lift_quarantine(pending, version),
-        )
-
-    targets = rollback_targets(earlier, current, HandoutPurpose.COMMAND, facts)
-    # A version that is quarantined for some service, as after a manual rollback, comes last.
-    return min(targets, key=lambda version: version.id in rejected_ids, default=None)
-
-
-def previous_unfailed_version(
-    versions: Sequence[SecretVersion],
-    pending: OperatorRequest | None = None,
-    *,
-    vault_is_ahead: bool = False,
-) -> SecretVersion | None:
-    """Return the version that ``rollback`` would choose if no version were withheld; or None.
-
-    This is the newest version before the current one that meets all of these conditions:
-
-    - Its content differs from that of the current version.
-    - It has not failed, and still exists in the swarm.
-    - It has worked on some service. This is not required if no version has run at all.
-    """
-    _, earlier = _current_version_and_rollback_choices(
-        versions, pending, vault_is_ahead=vault_is_ahead
-    )
-    return next(iter(earlier), None)
-
-
-def _current_version_and_rollback_choices(
-    versions: Sequence[SecretVersion], pending: OperatorRequest | None, *, vault_is_ahead: bool
-) -> tuple[SecretVersion | None, list[SecretVersion]]:
-    """Return the version that a rollback would leave, and the earlier ones that it could choose.
-
-    The first is None if the version to leave is not mirrored yet, or if every version is
-    quarantined for all services.
-    """
-    # A version that is quarantined for all services is neither in use nor a rollback target,
-    # unless the pending request is about to release it.
-    unquarantined = [
-        v
-        for v in versions
-        if not v.is_quarantined_for_all or _does_request_lift_quarantine(pending, v)
-    ]
-    current = None
-    if unquarantined and not vault_is_ahead:
-        current = unquarantined.pop(0)
-        # Patching another field also creates a version. Skip the versions with the current bytes,
-        # since a rollback to them would change nothing.
-        others = {
-            v.id
-            for v in versions_with_other_bytes(current, versions[versions.index(current) + 1 :])
-        }
-        unquarantined = [version for version in unquarantined if version.id in others]
-    # A failure of one service rules a version out, even after a retry, until it is good.
-    earlier = [version for version in unquarantined if not (version.has_failed or version.is_gone)]
-    return current, _only_versions_that_worked(earlier, unquarantined)
-
-
-def _only_versions_that_worked(
-    earlier: list[SecretVersion], unquarantined: Sequence[SecretVersion]
-) -> list[SecretVersion]:
-    """Return the versions in ``earlier`` that have worked on some service.
-
-    If all services are jobs, for example, none of the ``unquarantined`` versions may ever have run.
-    All of ``earlier`` is returned then.
-    """
-    if not any(
-        version.counts_as_working_anywhere or version.unconfirmed for version in unquarantined
-    ):
-        return earlier
-    return [version for version in earlier if version.counts_as_working_anywhere]
-
-
-def advice_without_rollback_target(name: str, versions: Sequence[SecretVersion]) -> str:
-    """Return advice for an operator who has no version to roll back to."""
-    advice = "write a corrected value to Vault"
-    if any(version.identity.source.leased for version in versions):
-        advice = f"`vault-bridge rotate {name}` makes a new credential"
-    failed = next(
-        (version.identity.version for version in versions[1:] if version.has_failed), None
-    )
-    if failed is not None:
-        advice += f"; `--to {failed}` goes back to a version that a service has failed on"
-    return advice
-
-
-def destroyed_version_message(version: SecretVersion) -> str:
-    """Return why a rollback to a destroyed version is refused."""
-    number = version.identity.version
-    return f"version {number} is destroyed in Vault, so its credential counts as revoked"
-
-
-def hint_to_force_rollback(version: SecretVersion) -> str:
-    """Return a hint that names the command which forces a rollback to a deleted version.
-
-    The same command works for a destroyed version.
-    """
-    command = f"vault-bridge rollback {version.secret} --to {version.docker_name}"
-    return f"only if its value is still valid and safe, `{command}` returns to it"
-
-
-def _does_request_lift_quarantine(pending: OperatorRequest | None, version: SecretVersion) -> bool:
-    requests = (pending, *pending.then) if pending else ()
-    return any("" in quarantines_lifted_by(version, request.do) for request in requests)
-
-
-def requested_rollback_target(
-    versions: Sequence[SecretVersion], request: OperatorRequest
-) -> SecretVersion | None:
-    """Return the version that a rollback request names; None if it does not exist.
-
-    After ``resync``, several Docker secrets may mirror the same Vault version. The latest one
-    without a quarantine is then preferred.
-    """
-    copies = [version for version in versions if version.identity.version == request.to]
-    copies = [version for version in copies if not version.is_gone]
-    if request.secret:
-        copies = [version for version in copies if version.docker_name == request.secret]
-    return min(copies, key=lambda version: version.quarantined, default=None)
-
-
-def rollback_argument_for(version: SecretVersion, versions: Iterable[SecretVersion]) -> int | str:
-    """Return the value to pass to ``rollback --to`` in order to select a version.
-
-    This is normally the version's number. It is the name of its Docker secret if the version is
-    hand-made, or if several versions have that number.
-    """
-    number = version.identity.version
-    is_unique = sum(other.identity.version == number for other in versions) == 1
-    return number if is_unique and not version.identity.is_hand_made else version.docker_name
-
-
 def versions_manually_replaced(
     versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> tuple[tuple[SecretVersion, list[str]], ...]:
@@ -292,3 +142,25 @@ def versions_manually_replaced(
     return tuple(
         (version, moved_away[version.id]) for version in versions if version.id in moved_away
     )
+
+
+def updates_held_by_failed_release(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[tuple[SecretVersion, Service]]:
+    """Yield (version, service) for each update that waits because the service's release has failed.
+
+    A release, such as a deploy with a new image, has failed if its tasks do not stay up while the
+    old tasks still run. Giving the service the version would make Swarm continue that release. So
+    the update waits until the release works, or an operator runs `retry`.
+
+    Args:
+        versions: The versions of one secret, newest first.
+    """
+    for current in versions:
+        for service in swarm.services_by_secret.get(current.id, ()):
+            wanted = next((v for v in versions if not v.is_quarantined_for(service.id)), current)
+            if wanted.id == current.id:
+                continue
+            # A command and the leader must agree, so this goes by the swarm's own last write.
+            if failed_release(service, swarm, swarm.history_of(service).changed_at):
+                yield wanted, service

@@ -12,20 +12,25 @@ from dataclasses import dataclass, replace
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.inputs.trees import tree_that_provides_secret
-from bridge.decide.versions.adoption import bridge_label_names, plan_adoption
+from bridge.decide.versions.adoption import (
+    bridge_label_names,
+    plan_adoption,
+    request_refused_by_guard,
+)
 from bridge.decide.versions.commands import (
-    destroyed_version_message,
     quarantines_lifted_by,
-    requested_rollback_target,
+    updates_held_by_failed_release,
     versions_manually_replaced,
 )
-from bridge.decide.versions.held_by_release import updates_held_by_failed_release
 from bridge.decide.versions.late_writes import (
     rollback_reason,
     rollback_with_corrected_target,
     unmirrored_vault_versions,
 )
-from bridge.decide.versions.refused_adoptions import request_refused_by_guard
+from bridge.decide.versions.rollback_targets import (
+    destroyed_version_message,
+    requested_rollback_target,
+)
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.advice.table import ROTATE, USUAL_STEPS, rollback_to_withheld_step

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.versions.commands import default_rollback_target
+from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.configuration.desired import Retain

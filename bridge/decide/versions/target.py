@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from bridge.decide.versions.damaged import is_damage_approved, reference_versions_for_damage_check
+from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.late_writes import (
     quarantine_labels_for_rollback,

@@ -9,13 +9,15 @@ A *quarantine* excludes a version from rollouts. Labels and messages call this "
 
 A *block* records that a service could not start for an unrelated reason, such as no node having
 capacity or the image. That is no evidence against the version, so it is not quarantined.
+
+A *stale deploy* records that a stack file gave a service a version which is already retired.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -358,3 +360,47 @@ def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str
         if str(stored["why"]) != mark.why:
             masked[label] = json.dumps(stored | {"why": mark.why})
     return masked
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class StaleDeploy:
+    """A deploy that gave a service a retired version of a secret, or removed the secret from it.
+
+    This record is stored in a label of the secret's newest version, since the retired version may
+    be pruned at once.
+
+    Attributes:
+        named: Name of the retired Docker secret; empty if the deploy took the file away.
+        started: When the deploy began, by the engine's clock. It identifies the update.
+        at: When the bridge noticed it, RFC 3339.
+        rolled_back: Whether Swarm rolled this update back.
+        repeats: Whether it directly followed a deploy that Swarm rolled back.
+        aliased: Whether the secret had an alias at that time.
+    """
+
+    named: str
+    started: float
+    at: str
+    rolled_back: bool = False
+    repeats: bool = False
+    aliased: bool = False
+
+    def write(self) -> str:
+        """Serialise the stale deploy for a version's label ``deploy.<service id>``."""
+        return json.dumps({key: value for key, value in asdict(self).items() if value is not False})
+
+    @classmethod
+    def read(cls, text: str) -> StaleDeploy | None:
+        """Parse a version's label ``deploy.<service id>``; return None if it is damaged."""
+        try:
+            raw = json.loads(text)
+            return cls(
+                named=str(raw["named"]),
+                started=float(raw["started"]),
+                at=str(raw["at"]),
+                rolled_back=bool(raw.get("rolled_back")),
+                repeats=bool(raw.get("repeats")),
+                aliased=bool(raw.get("aliased")),
+            )
+        except PARSE_ERRORS:
+            return None

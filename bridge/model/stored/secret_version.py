@@ -27,10 +27,10 @@ from bridge.model.stored.marks import (
     QuarantineCause,
     RetriesWithoutVerdict,
     RollRecord,
+    StaleDeploy,
 )
 from bridge.model.stored.replaced import ReplacedVersion, read_replaced_versions
 from bridge.model.stored.requests import OperatorRequest, RotationRequest
-from bridge.model.stored.stale_deploy import StaleDeploy
 from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import Deletion
@@ -48,6 +48,7 @@ from bridge.model.versions.labels import (
     FILE,
     FLAWS,
     GOOD,
+    HAND_MADE,
     KEYS,
     OPERATOR_REQUEST,
     QUARANTINE,
@@ -247,6 +248,16 @@ class SecretVersion:
     def former_aliases(self) -> Mapping[str, str]:
         """The aliases that hold or held this version: each alias's file, by alias id."""
         return read_former_aliases(self.aliased) if self.aliased else _EMPTY_MAP
+
+    @property
+    def hand_made_names(self) -> list[str]:
+        """The names of the hand-made Docker secrets that may hold a former value of the secret.
+
+        The label lists only the names that cannot be recognised without the secret's entry, such as
+        those from ``adopt_names``. They are then still known if the entry is gone.
+        """
+        text = self.read_from.labels.get(HAND_MADE) if self.read_from else None
+        return text.split(",") if text else []
 
     @property
     def lease_role(self) -> Source | None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from operator import attrgetter
 
 from bridge.model.swarm.service import Service, ServiceMode, Task
-from bridge.model.swarm.slots import slots_containing_tasks
 
 _WANTED_STATES = frozenset(("ready", "running"))
 
@@ -110,3 +110,18 @@ def _should_node_run_a_task(latest: Task, service: Service) -> bool:
     has_failed = (latest.failed or was_stopped) and not latest.lost
     given_up = has_failed and service.secret_ids <= latest.secret_ids
     return latest.desired_state in _WANTED_STATES or given_up
+
+
+def slots_containing_tasks(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
+    """Return all tasks of each slot that one of the ``wanted`` tasks is in, oldest first.
+
+    Callers want only the few slots with a failed or exited task, so the other slots are not sorted.
+    """
+    slots: dict[tuple[str, tuple[int, str]], list[Task]] = {}
+    for task in wanted:
+        slots[task.service_id, task.slot_key] = []
+    for task in tasks:
+        slot = slots.get((task.service_id, task.slot_key))
+        if slot is not None:
+            slot.append(task)
+    return [sorted(slot, key=attrgetter("created")) for slot in slots.values()]

@@ -25,7 +25,6 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import wildcard_adopt_names
 from bridge.model.content.public_keys import lone_halves
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
-from bridge.model.stored.hand_made import hand_made_names_in
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import SwarmView
@@ -391,7 +390,7 @@ def _keys_mentioned_by_version(version: SecretVersion) -> Iterator[Key]:
         yield from record.baseline_ids
         yield from (reference["SecretID"] for reference in record.before)
     # These keys link its hand-made Docker secrets even after the secret leaves the configuration.
-    yield from map(docker_name_key, hand_made_names_in(version))
+    yield from map(docker_name_key, version.hand_made_names)
     if version.adopted or version.file:
         yield from _docker_name_keys_of_secret(version.secret)
     for deploy in version.deploys.values():

@@ -23,8 +23,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
+from bridge.model.swarm.finished_tasks import slots_containing_tasks
 from bridge.model.swarm.service import Task
-from bridge.model.swarm.slots import slots_containing_tasks
 
 _LOST_CODE = 255
 _LOST_CONTAINER = f"task: non-zero exit ({_LOST_CODE})"

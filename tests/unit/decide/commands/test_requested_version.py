@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.commands.expected_version import ExpectedVersion
-from bridge.decide.commands.requested_version import with_latest_vault_deletions
+from bridge.decide.commands.requested_version import ExpectedVersion, with_latest_vault_deletions
 from bridge.decide.versions.late_writes import (
     rollback_requested_after_write,
     unmirrored_vault_versions,

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.commands.pending_work import why_revocations_fail
+from bridge.decide.credentials.orphaned_users import users_whose_sessions_would_stay
 from bridge.decide.credentials.stage import lease_action
-from bridge.decide.credentials.unconfirmed_users import users_whose_sessions_would_stay
 from bridge.decide.status.advice import advice_for_unconfirmed_users
 from bridge.evidence.invalidation import credential_validity_fields
 from bridge.model.cycle.actions import CredentialStep

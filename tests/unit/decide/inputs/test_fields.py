@@ -10,7 +10,7 @@ import pytest
 
 from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
-from bridge.decide.versions.tested import have_services_tested
+from bridge.decide.versions.use import have_services_tested
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,

@@ -7,7 +7,7 @@ from unittest.mock import sentinel
 
 import pytest
 
-from bridge.decide.next_cycle.first_read import (
+from bridge.decide.next_cycle.cadence import (
     LAST_ANSWER_TIMEOUT,
     seconds_to_wait_for_unread_paths,
 )

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.tested import have_services_tested
+from bridge.decide.versions.use import have_services_tested
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import Probe
 from tests.support.builders import document, secret_of, service_of, world_of

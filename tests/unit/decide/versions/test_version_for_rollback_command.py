@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.commands import default_rollback_target
+from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import Annotate, RemoveSecret
 from bridge.model.reasons import Reason

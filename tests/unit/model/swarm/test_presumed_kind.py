@@ -10,8 +10,7 @@ import pytest
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.unconfirmed import UnconfirmedServices
-from bridge.model.swarm.presumed_kind import kind_unknown_until
-from bridge.model.swarm.service_kinds import with_service_kinds
+from bridge.model.swarm.service_kinds import kind_unknown_until, with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of
 from tests.support.rollout_rules import serial_rollout
