@@ -10,7 +10,7 @@ from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.damage import RenderedVersion, assess_damage
 from bridge.apply.version_reader import version_reader
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.decide.versions.damaged import reference_versions_for_damage_check
+from bridge.decide.versions.approvals import reference_versions_for_damage_check
 from bridge.errors import Exit, SwarmError, VaultError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS

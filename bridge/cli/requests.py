@@ -30,7 +30,7 @@ from bridge.model.wait_until import WaitUntil
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.decide.commands.expected_version import ExpectedVersion
+    from bridge.decide.commands.requested_version import ExpectedVersion
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan

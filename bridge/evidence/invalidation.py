@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from bridge.decide.credentials.orphaned_users import why_user_survives_revocation
-from bridge.decide.credentials.unconfirmed_users import may_revocation_keep_user
+from bridge.decide.credentials.orphaned_users import (
+    may_revocation_keep_user,
+    why_user_survives_revocation,
+)
 from bridge.model.cycle.actions import (
     Action,
     Annotate,

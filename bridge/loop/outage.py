@@ -30,8 +30,7 @@ from bridge.decide.credentials.outage import (
     plan_renewals_in_swarm_outage,
     versions_to_keep_alive,
 )
-from bridge.decide.credentials.remembered_expiry import remembered_expiry
-from bridge.decide.credentials.stage import times_leases_were_first_missing
+from bridge.decide.credentials.stage import remembered_expiry, times_leases_were_first_missing
 from bridge.errors import Cancelled, VaultError
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import CredentialStep, TendGeneration

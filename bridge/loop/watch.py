@@ -14,8 +14,7 @@ from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.decide.credentials.lifetimes import former_roles_to_read
 from bridge.decide.inputs.resolve import ResolvedConfiguration, resolve_trees_and_labels
-from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
-from bridge.decide.next_cycle.first_read import seconds_to_wait_for_unread_paths
+from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY, seconds_to_wait_for_unread_paths
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import (
     CredentialStep,

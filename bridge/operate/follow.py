@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable, Sequence
 from math import inf
 
-from bridge.decide.commands.expected_version import ExpectedVersion
 from bridge.decide.commands.pending_work import (
     PendingWork,
     has_credentials_of_one_user,
@@ -20,13 +19,14 @@ from bridge.decide.commands.pending_work import (
     why_request_waits,
     why_revocations_fail,
 )
-from bridge.decide.credentials.unconfirmed_users import users_whose_sessions_would_stay
+from bridge.decide.commands.requested_version import ExpectedVersion
+from bridge.decide.credentials.orphaned_users import users_whose_sessions_would_stay
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.versions.tested import have_services_tested
+from bridge.decide.versions.use import have_services_tested
 from bridge.errors import ELECTION_ERRORS, BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired

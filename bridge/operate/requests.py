@@ -13,10 +13,10 @@ from dataclasses import replace
 from typing import Any
 
 from bridge import encode
-from bridge.decide.commands.expected_version import ExpectedVersion
 from bridge.decide.commands.requested_version import (
     ApprovalRefusal,
     ApprovalRequest,
+    ExpectedVersion,
     rotation_path_of,
     with_latest_vault_deletions,
 )
@@ -24,6 +24,7 @@ from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.services.restart_harm import services_awaiting_restart
 from bridge.decide.versions.approvals import (
+    damage_awaiting_approval,
     has_passed_limits,
     merge_with_earlier_approval,
     version_to_approve,
@@ -38,9 +39,8 @@ from bridge.decide.versions.commands import (
     merge_with_pending,
     quarantines_lifted_by,
 )
-from bridge.decide.versions.content_change import why_resync_is_impossible
-from bridge.decide.versions.damaged import damage_awaiting_approval
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
+from bridge.decide.versions.notices import why_resync_is_impossible
 from bridge.decide.versions.pairs import would_break_pair
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import read_lease_holder

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bridge.decide.versions.commands import (
+from bridge.decide.versions.pairs import secrets_paired_with
+from bridge.decide.versions.rollback_targets import (
     advice_without_rollback_target,
     default_rollback_target,
     destroyed_version_message,
@@ -13,9 +14,8 @@ from bridge.decide.versions.commands import (
     previous_unfailed_version,
     requested_rollback_target,
     rollback_argument_for,
+    rollback_targets,
 )
-from bridge.decide.versions.pairs import secrets_paired_with
-from bridge.decide.versions.rollback_targets import rollback_targets
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import (

@@ -35,8 +35,8 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.unconfirmed import UnconfirmedServices
-from bridge.model.swarm.presumed_kind import has_yet_to_confirm_version, kind_unknown_until
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
+from bridge.model.swarm.service_kinds import has_yet_to_confirm_version, kind_unknown_until
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 

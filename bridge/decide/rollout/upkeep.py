@@ -28,9 +28,13 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.restart_harm import services_awaiting_restart
-from bridge.decide.versions.approvals import can_drop_approval, version_to_approve
+from bridge.decide.versions.adoption import detach_from_stacks
+from bridge.decide.versions.approvals import (
+    can_drop_approval,
+    is_damage_approved,
+    version_to_approve,
+)
 from bridge.decide.versions.choose import VersionDecision
-from bridge.decide.versions.damaged import is_damage_approved
 from bridge.decide.versions.marks import (
     drop_removed_service_labels,
     plan_deletion_labels,
@@ -40,7 +44,6 @@ from bridge.decide.versions.marks import (
 )
 from bridge.decide.versions.operators import plan_requests_for_unconfigured_secrets
 from bridge.decide.versions.prune import plan_pruning
-from bridge.decide.versions.stack_owned import detach_from_stacks
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason

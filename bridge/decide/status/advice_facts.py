@@ -17,9 +17,10 @@ from bridge.decide.services.unstarted import steps_for_blocked_rollout
 from bridge.decide.status.status_row import StatusRow
 from bridge.decide.versions.approvals import approval_of_waiting_version
 from bridge.decide.versions.command_messages import retry_moves_a_service
-from bridge.decide.versions.commands import default_rollback_target, is_rolled_back
-from bridge.decide.versions.content_change import why_resync_is_impossible
+from bridge.decide.versions.commands import is_rolled_back
 from bridge.decide.versions.late_writes import rollback_requested_after_write
+from bridge.decide.versions.notices import why_resync_is_impossible
+from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import (
     ALIAS,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision
-from bridge.decide.versions.removals import removal_notices
+from bridge.decide.versions.notices import removal_notices
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import StatusFinding

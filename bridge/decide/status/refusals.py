@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.refused_adoptions import is_adoption_refused_by_guard
+from bridge.decide.versions.adoption import is_adoption_refused_by_guard
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import (
     Chain,

@@ -30,8 +30,10 @@ from bridge.decide.status.status_row import (
 )
 from bridge.decide.status.vault_errors import vault_errors_to_publish
 from bridge.decide.versions.choose import VersionDecision
-from bridge.decide.versions.content_change import content_change_notices
-from bridge.decide.versions.flaw_warnings import damaged_first_value_warnings
+from bridge.decide.versions.notices import (
+    content_change_notices,
+    damaged_first_value_warnings,
+)
 from bridge.decide.versions.overdue import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain

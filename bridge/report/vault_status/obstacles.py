@@ -10,8 +10,8 @@ from bridge.decide.services.unknown_kind import (
     steps_to_declare_kind,
 )
 from bridge.decide.status.advice import advice_steps_for
+from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.choose import unparsed_object_holds
-from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.use import (
     recent_failures_on,
     repeatedly_failing_tasks,

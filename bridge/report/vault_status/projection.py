@@ -14,8 +14,8 @@ from itertools import filterfalse
 from bridge.decide.commands.pending_work import secrets_awaiting_update_or_quarantine
 from bridge.decide.credentials.due import unanswered_rotation_request
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
-from bridge.decide.versions.leftover_aliases import alias_removal_step, leftover_aliases
-from bridge.decide.versions.tested import have_services_tested
+from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
+from bridge.decide.versions.use import have_services_tested
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.settings import RequestSettings

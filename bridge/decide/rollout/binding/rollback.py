@@ -14,8 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from bridge.decide.versions.commands import rollback_argument_for
-from bridge.decide.versions.rollback_targets import rollback_targets
+from bridge.decide.versions.rollback_targets import rollback_argument_for, rollback_targets
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
 from bridge.model.advice.step import (

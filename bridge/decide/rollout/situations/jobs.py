@@ -35,8 +35,8 @@ from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.swarm.presumed_kind import has_no_sign_of_its_kind
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_kinds import has_no_sign_of_its_kind
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp

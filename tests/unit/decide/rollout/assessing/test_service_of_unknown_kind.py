@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.commands import default_rollback_target
+from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping, ServiceKind
 from bridge.model.reasons import Reason
