@@ -16,7 +16,6 @@ from tests.docs.pages import bash, blocks, script_of
 from tests.support.lab import ROOT
 
 CONFIG = "/etc/vault-bridge/bridge.yaml"
-UNIT = "/etc/systemd/system/vault-bridge@.service"
 HOW_TO = ROOT / "docs/how-to"
 # Moving in starts from files of its own, on which test_first_week follows it.
 PAGES = sorted({page.stem for page in HOW_TO.glob("*.md")} - {"from-hand-rotation"})
@@ -33,7 +32,6 @@ def files():
     readme = (ROOT / "README.md").read_text()
     return {
         CONFIG: config_text(answers),
-        UNIT: (ROOT / "config/vault-bridge.service").read_text(),
         "/etc/vault-bridge/bridge.yml": stack_text(answers, networks=["infra"]),
         "shop.yml": re.search(r"cat > shop.yml .*\n((?s:.*?))YAML\n", readme)[1],
     }
