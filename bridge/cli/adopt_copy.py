@@ -20,10 +20,10 @@ from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
 from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import load
-from bridge.config.add_key import yaml_text_with_key_added
 from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths
+from bridge.config.yaml_file import yaml_text_with_key_added
 from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings

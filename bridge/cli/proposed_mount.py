@@ -7,7 +7,7 @@ import os
 from bridge.cli.output import say
 from bridge.cli.shared import Options
 from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
-from bridge.config.without_vault import load_without_vault
+from bridge.config.load import load_without_vault
 from bridge.errors import ConfigError
 
 

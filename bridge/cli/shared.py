@@ -181,7 +181,7 @@ class Options:
             log_ignored: Log the variables of ``vault`` and ``bao`` that have no effect.
         """
         from bridge.config import load
-        from bridge.config.without_vault import load_without_vault
+        from bridge.config.load import load_without_vault
         from bridge.runtime.processes import this_host
 
         if swarm_only:

@@ -6,6 +6,7 @@ import ast
 import copy
 import inspect
 import sys
+from collections.abc import Iterator
 from functools import cache
 from itertools import pairwise
 from typing import Any
@@ -90,30 +91,25 @@ def allowed_keys_below(key_path: tuple[str | int, ...]) -> list[str]:
     schema = _model_schema(kinds.KINDS)
     nodes = [schema]
     for part in key_path:
-        nodes = [
-            child
-            for node in nodes
-            for child in _child_schemas(node, part)
-            if isinstance(child, dict)
-        ]
-        nodes = [node for child in nodes for node in _alternative_schemas(schema, child)]
+        children = [_child_schema(node, part) for node in nodes]
+        nodes = [node for child in children for node in alternative_schemas(schema, child)]
     return sorted({key for node in nodes for key in node.get("properties", {})})
 
 
-def _child_schemas(node: dict[str, Any], part: str | int) -> list[Any]:
+def _child_schema(node: dict[str, Any], part: str | int) -> Any:
     if isinstance(part, int):
-        return [node.get("items")]
-    return [node.get("properties", {}).get(part) or node.get("additionalProperties")]
+        return node.get("items")
+    return node.get("properties", {}).get(part) or node.get("additionalProperties")
 
 
-def _alternative_schemas(schema: dict[str, Any], node: dict[str, Any]) -> list[dict[str, Any]]:
+def alternative_schemas(schema: dict[str, Any], node: object) -> Iterator[dict[str, Any]]:
+    """Yield the schemas that a node stands for, following references and unions."""
+    if not isinstance(node, dict):
+        return
     if "$ref" in node:
-        return [schema["$defs"][node["$ref"].rsplit("/", 1)[1]]]
-    options = node.get("anyOf") or node.get("oneOf")
-    if options:
-        return [
-            alternative
-            for option in options
-            for alternative in _alternative_schemas(schema, option)
-        ]
-    return [node]
+        yield schema["$defs"][node["$ref"].rsplit("/", 1)[1]]
+    elif options := node.get("anyOf") or node.get("oneOf"):
+        for option in options:
+            yield from alternative_schemas(schema, option)
+    else:
+        yield node

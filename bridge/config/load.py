@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -20,7 +21,6 @@ from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
 from bridge.config.schema import reserved_path_excludes
 from bridge.config.secrets import (
-    Discovery,
     File,
     Lease,
     Order,
@@ -200,9 +200,24 @@ def _split_into_secret_batches(data: dict[str, Any]) -> Iterator[dict[str, Any]]
 
 def fill_from_environment(data: dict[str, Any], environ: Mapping[str, str]) -> dict[str, str]:
     """Fill absent keys from the environment; return the variable behind each dotted key."""
-    return _fill_vault_keys_from_environment(
-        data, vault_variables_for_configuration(data, environ)
-    ) | _fill_docker_keys_from_environment(data, environ)
+    filled = {}
+    variables = vault_variables_for_configuration(data, environ)
+    for key, value in variables.settings.items():
+        vault = data.setdefault("vault", {})
+        if isinstance(vault, dict) and vault.get(key) is None:
+            vault[key] = value
+            filled[f"vault.{key}"] = f"${variables.variable_for(key)}"
+
+    docker = data.get("docker") or {}
+    if isinstance(docker, dict) and docker.get("host") is None:
+        keys, origin = docker_settings_from_environment(environ)
+        has_own_tls = any(map(docker.get, ("ca_file", "cert_file", "key_file")))
+        for key, value in keys.items():
+            if key == "host" or not has_own_tls:
+                docker[key] = value
+                data["docker"] = docker
+                filled[f"docker.{key}"] = origin
+    return filled
 
 
 def vault_variables_for_configuration(
@@ -211,33 +226,6 @@ def vault_variables_for_configuration(
     """Return the variables that count for a configuration's absent keys below ``vault``."""
     has_address = as_mapping(data.get("vault")).get("address") is not None
     return VaultVariables.of_bridge(environ, has_address=has_address)
-
-
-def _fill_vault_keys_from_environment(
-    data: dict[str, Any], variables: VaultVariables
-) -> dict[str, str]:
-    filled = {}
-    for key, value in variables.settings.items():
-        vault = data.setdefault("vault", {})
-        if isinstance(vault, dict) and vault.get(key) is None:
-            vault[key] = value
-            filled[f"vault.{key}"] = f"${variables.variable_for(key)}"
-    return filled
-
-
-def _fill_docker_keys_from_environment(
-    data: dict[str, Any], environ: Mapping[str, str]
-) -> dict[str, str]:
-    given = data.get("docker") or {}
-    if not isinstance(given, dict) or given.get("host") is not None:
-        return {}
-    keys, origin = docker_settings_from_environment(environ)
-    if not keys:
-        return {}
-    if any(given.get(key) for key in ("ca_file", "cert_file", "key_file")):
-        keys = {"host": keys["host"]}
-    data["docker"] = given | keys
-    return {f"docker.{key}": origin for key in keys}
 
 
 def _blame_environment_variable(
@@ -261,6 +249,7 @@ def _build_desired_state(
             count, share = in_flight, 0.0
         case _:
             count, share = 1, in_flight
+    allowed = document.discovery.allow_services if document.discovery else {}
     return Desired(
         instance=document.instance,
         secrets=secrets,
@@ -283,18 +272,11 @@ def _build_desired_state(
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),
         max_services=document.limits.max_services if document.limits else None,
-        discovery=_build_grants_from_allow_services(document.discovery)
-        if document.discovery
-        else (),
+        discovery=tuple(Grant(services, tuple(names)) for services, names in allowed.items()),
         trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
         verify=verify,
         vault_address=document.vault.address,
     )
-
-
-def _build_grants_from_allow_services(discovery: Discovery) -> tuple[Grant, ...]:
-    allowed = discovery.allow_services.items()
-    return tuple(Grant(services, tuple(secrets)) for services, secrets in allowed)
 
 
 def _build_waves(order: schema.Rollout | Order) -> Waves:
@@ -311,22 +293,8 @@ def _build_desired_secret(
     namespace = document.vault.namespace or ""
     kind, section = source_section_of(secret, kinds.KINDS)
     resolve_path, parts = partial(resolve_path_in_folder, folder), kind.parts(section, namespace)
-    content = _build_content_settings(
-        secret, secret, password_file=resolve_path(secret.password_file), **parts
-    )
-    if secret.files:
-        files = tuple(
-            (
-                key,
-                _build_content_settings(
-                    f, secret, field=f.field, password_file=resolve_path(f.password_file)
-                ),
-            )
-            for key, f in secret.files.items()
-        )
-        content = replace(content, format=Format.FILES, files=files)
-    elif secret.files is not None:
-        content = replace(content, format=Format.FILES, every_field=True)
+    content = _build_secret_content(secret, resolve_path, parts)
+    listed = (secret.files or {}).items()
     return DesiredSecret(
         name=name,
         source=kind.source(section, namespace),
@@ -343,19 +311,40 @@ def _build_desired_secret(
         waves=_build_waves(secret.rollout) if secret.rollout else None,
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
         aliases=tuple(_file_and_alias_pairs(name, secret, document)),
-        stack_keys=tuple((stack, key) for stack, keys in secret.stack_keys.items() for key in keys),
+        stack_keys=_stack_keys_of(secret),
         adopt_names=tuple(secret.adopt_names),
-        file_stack_keys=tuple(_stack_keys_of_files(secret)),
-        file_adopt_names=tuple(_adopt_names_of_files(secret)),
+        file_stack_keys=tuple((file, *pair) for file, f in listed for pair in _stack_keys_of(f)),
+        file_adopt_names=tuple((file, former) for file, f in listed for former in f.adopt_names),
         config_error=missing_field_error(kind, section, content),
-        rotates=_rotates_setting_by_file(secret),
+        rotates=tuple((file, f.rotates) for file, f in listed if f.rotates is not None),
     ).with_fields([ANY_FIELD])
+
+
+def _build_secret_content(
+    secret: Secret, resolve_path: Callable[[str | None], str], parts: Mapping[str, Any]
+) -> Content:
+    password_file = resolve_path(secret.password_file)
+    content = _build_content_settings(secret, secret, password_file=password_file, **parts)
+    if secret.files is None:
+        return content
+    files = {
+        name: _build_content_settings(
+            file, secret, field=file.field, password_file=resolve_path(file.password_file)
+        )
+        for name, file in secret.files.items()
+    }
+    # `files: all` is an empty mapping.
+    return replace(content, format=Format.FILES, files=tuple(files.items()), every_field=not files)
+
+
+def _stack_keys_of(section: Secret | File) -> tuple[tuple[str, str], ...]:
+    return tuple((stack, key) for stack, keys in section.stack_keys.items() for key in keys)
 
 
 def _file_and_alias_pairs(
     name: str, secret: Secret, document: schema.Document
 ) -> Iterator[tuple[str, str]]:
-    inherited = _is_alias_on_by_default(document) if secret.alias is None else secret.alias
+    inherited = document.defaults.alias if secret.alias is None else secret.alias
     by_file = (
         {key: file.alias for key, file in secret.files.items()} if secret.files else {"": None}
     )
@@ -365,35 +354,9 @@ def _file_and_alias_pairs(
             yield file, docker_base_name_of_file(name, file) if wanted is True else wanted
 
 
-def _is_alias_on_by_default(document: schema.Document) -> bool:
-    return document.defaults is not None and document.defaults.alias
-
-
-def _stack_keys_of_files(secret: Secret) -> Iterator[tuple[str, str, str]]:
-    for name, file in (secret.files or {}).items():
-        for stack, keys in file.stack_keys.items():
-            yield from ((name, stack, key) for key in keys)
-
-
-def _adopt_names_of_files(secret: Secret) -> Iterator[tuple[str, str]]:
-    for name, file in (secret.files or {}).items():
-        yield from ((name, former) for former in file.adopt_names)
-
-
-def _rotates_setting_by_file(secret: Secret) -> tuple[tuple[str, bool], ...]:
-    files = secret.files or {}
-    return tuple((name, file.rotates) for name, file in files.items() if file.rotates is not None)
-
-
 def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
     (kind,) = kinds.TREES
-    trigger = (
-        f"{configured.mount}/{configured.path}" if (configured := document.poll.trigger) else ""
-    )
-    vault = document.vault
-    own_patterns = reserved_path_excludes(
-        f"{tree.kv.mount}/{tree.kv.prefix}", vault.status, trigger, vault.requests
-    )
+    own_patterns = reserved_path_excludes(f"{tree.kv.mount}/{tree.kv.prefix}", document)
     content = _build_content_settings(tree, tree, field=tree.field)
     if tree.files:
         content = replace(content, format=Format.FILES, every_field=True)
@@ -406,7 +369,7 @@ def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
         exclude=(*tree.exclude, *own_patterns),
         mirror_all=tree.mirror == "always",
         max_age=_effective_max_age(tree, document),
-        alias=_is_alias_on_by_default(document) if tree.alias is None else tree.alias,
+        alias=document.defaults.alias if tree.alias is None else tree.alias,
     )
 
 
@@ -465,7 +428,7 @@ def _build_settings(document: schema.Document, folder: Path) -> Settings:
             max_connections=vault.max_connections,
             trigger=Trigger(trigger.mount, trigger.path) if trigger else None,
             ui_address=vault.ui_address or "",
-            custody=_build_custody_settings(vault.custody, policy) if vault.custody else None,
+            custody=_build_custody_settings(vault.custody, policy),
             transit=audit.transit if audit else None,
             policy=policy,
             status=StatusSettings(**dict(vault.status)) if vault.status else None,
@@ -482,8 +445,8 @@ def _build_settings(document: schema.Document, folder: Path) -> Settings:
     )
 
 
-def _build_custody_settings(custody: schema.Custody, policy: str) -> Custody:
-    return Custody(custody.token_role or policy, custody.provisional_ttl)
+def _build_custody_settings(custody: schema.Custody | None, policy: str) -> Custody | None:
+    return Custody(custody.token_role or policy, custody.provisional_ttl) if custody else None
 
 
 def _build_docker_settings(
@@ -530,3 +493,41 @@ def _build_notification_receiver(
         schemes=tuple(notify.schemes),
         hosts=tuple(notify.hosts),
     )
+
+
+_NO_VAULT = {
+    "address": "https://vault.invalid",
+    "auth": {"method": "token", "token_file": os.devnull},
+    "custody": {},
+}
+"""Placeholders for the ``vault`` keys that the schema requires."""
+
+_KEYS_THAT_SELECT_SOURCES = ("namespace", "status", "requests")
+"""The keys of ``vault`` that decide which sources and trees are meant."""
+
+
+def load_without_vault(file: str | None, environ: Mapping[str, str]) -> Configuration:
+    """Read a configuration whose ``vault`` may be absent; ``settings.vault`` is a placeholder.
+
+    Args:
+        file: None if there is no file, so that only the environment names the engine.
+
+    Raises:
+        ConfigError: The configuration is invalid.
+    """
+    source = YamlDocument(file="the environment") if file is None else read_with_includes(file)
+    given = as_mapping(source.data.get("vault"))
+    namespace = vault_variables_for_configuration(source.data, environ).variable_for("namespace")
+    source.data["vault"] = _NO_VAULT | {
+        key: given[key] for key in _KEYS_THAT_SELECT_SOURCES if key in given
+    }
+    # A pipeline may have these variables for a Vault of its own.
+    relevant = {
+        name: value for name, value in environ.items() if not name.startswith(("VAULT_", "BAO_"))
+    }
+    if namespace:
+        relevant["VAULT_NAMESPACE"] = environ[namespace]
+    configuration = configuration_of(source, relevant)
+    if configuration.desired.secrets or configuration.desired.trees:
+        return configuration
+    return replace(configuration, warnings=())  # a file without secrets is intended here

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from bridge.config.defaults import apply_defaults
-from bridge.config.editor_schema import json_schema
+from bridge.config.editor_schema import alternative_schemas, json_schema
 from bridge.config.include import read_with_includes
 from bridge.config.load import fill_from_environment
 from bridge.encode.yaml import Dumper, dump
@@ -32,49 +32,43 @@ def merged_configuration(file: str, environ: Mapping[str, str] | None) -> Json:
         return data
     fill_from_environment(data, environ)
     schema = json_schema()
-    filled = cast("Json", _with_defaults(data, schema, schema["$defs"]))
+    filled = cast("Json", _with_defaults(data, schema, schema))
     if "bake" not in (data.get("rollout") or {}):
         # Written out, the default would no longer follow the services' health checks.
         (filled.get("rollout") or {}).pop("bake", None)
     return filled
 
 
-def _with_defaults(value: Any, node: Json, definitions: Json) -> Any:
+def _with_defaults(value: Any, described_by: object, schema: Json) -> Any:
     """Return a value with the defaults of its keys, in the order of the schema."""
-    node = _matching_schema(value, node, definitions)
-    if isinstance(value, list):
-        return [_with_defaults(item, node.get("items", {}), definitions) for item in value]
-    if not isinstance(value, dict):
+    if not isinstance(value, dict | list):
         return value
+    node = _matching_schema(value, described_by, schema)
+    if isinstance(value, list):
+        return [_with_defaults(item, node.get("items"), schema) for item in value]
     properties = node.get("properties")
     if properties is None:
-        value_schema = node.get("additionalProperties")
-        value_schema = value_schema if isinstance(value_schema, dict) else {}
-        return {key: _with_defaults(item, value_schema, definitions) for key, item in value.items()}
+        of_items = node.get("additionalProperties")
+        return {key: _with_defaults(item, of_items, schema) for key, item in value.items()}
     filled: Json = {}
     for key, child in properties.items():
         if key in value:
-            filled[key] = _with_defaults(value[key], child, definitions)
+            filled[key] = _with_defaults(value[key], child, schema)
         elif "default" in child:
             filled[key] = child["default"]
         elif "$ref" in child and key not in node.get("required", ()):
-            filled[key] = _with_defaults({}, child, definitions)
+            filled[key] = _with_defaults({}, child, schema)
     return {key: item for key, item in filled.items() if item != {} or key in value}
 
 
-def _matching_schema(value: Any, node: Json, definitions: Json) -> Json:
-    """Return the schema node for a value, following references and choosing among unions."""
-    if "$ref" in node:
-        return _matching_schema(value, definitions[node["$ref"].rsplit("/", 1)[1]], definitions)
-    for option in node.get("anyOf") or node.get("oneOf") or ():
-        candidate = _matching_schema(value, option, definitions)
-        python_type = {"object": dict, "array": list}.get(candidate.get("type", ""))
-        if python_type is None or not isinstance(value, python_type):
-            continue
+def _matching_schema(value: Any, node: object, schema: Json) -> Json:
+    """Return the one of a node's alternatives that describes a list or a mapping."""
+    wanted_type = "array" if isinstance(value, list) else "object"
+    for candidate in alternative_schemas(schema, node):
         method = candidate.get("properties", {}).get("method", {}).get("const")
-        if method is None or value.get("method") == method:
+        if candidate.get("type") == wanted_type and (not method or value.get("method") == method):
             return candidate
-    return node
+    return {}
 
 
 class _Dumper(Dumper):

@@ -7,8 +7,9 @@ error at once.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from bridge.config.schema import reserved_path_errors
 from bridge.config.secrets import probe_key_errors
@@ -18,7 +19,7 @@ from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
 from bridge.keys.durations import duration
-from bridge.keys.values import docker_host, is_plain_http_to_remote_host
+from bridge.keys.values import docker_host
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
@@ -37,17 +38,14 @@ _PER_FILE_KEYS = (*_CONTENT_KEYS, "password_file", "stack_keys", "adopt_names")
 
 def cross_key_errors(source: YamlDocument) -> list[ConfigProblem]:
     """Return the errors between keys."""
-    problems = []
-    for rule in _RULES:
-        for key, message in rule(source.data):
-            problems.append(source.problem(key, message))
-    return problems
+    return [source.problem(key, message) for rule in _RULES for key, message in rule(source.data)]
 
 
 def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
     """Return warnings about settings that are allowed but probably unintended."""
     warnings: list[tuple[Key, str]] = []
-    if is_plain_http_to_remote_host(address):
+    url = urlsplit(address)
+    if url.scheme == "http" and not is_loopback(url.hostname or ""):
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
     if not (as_mapping(source.data.get("secrets")) or source.data.get("trees")):
@@ -60,22 +58,14 @@ def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
 
 def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
     for key, entries in _find_keys_matching(data, ("secrets", "*", "services", "*")):
-        if isinstance(entries, list) and _gives_one_file_differing_owners_or_modes(entries):
+        files = list(map(as_mapping, _as_list(entries)))
+        settings = {repr([file.get(name) for name in _OWNER_KEYS]) for file in files}
+        if len(settings) > len({repr(file.get("file")) for file in files}):
             message = (
                 "Docker gives all files of one secret in a service the uid, gid and mode of the"
                 " last one: set the same values for all"
             )
             yield key, message
-
-
-def _gives_one_file_differing_owners_or_modes(entries: list[object]) -> bool:
-    """Return whether two entries of a service give one file different owners or modes."""
-    by_file: dict[str, list[object]] = {}
-    for entry in map(as_mapping, entries):
-        ownership = [entry.get(key) for key in _OWNER_KEYS]
-        if by_file.setdefault(str(entry.get("file")), ownership) != ownership:
-            return True
-    return False
 
 
 def _exposed_http_port_warnings(data: dict[str, Any]) -> ValidationErrors:
@@ -210,11 +200,12 @@ def _max_age_errors(data: dict[str, Any]) -> ValidationErrors:
         setting = as_mapping(secret).get("max_age")
         if setting is None:
             setting = data.get("max_age")
-        max_age = _seconds_or_none(setting)
         lease = as_mapping(as_mapping(secret).get("lease"))
-        rotate_every = _seconds_or_none(lease.get("rotate_every"))
-        if max_age is None or rotate_every is None:
-            continue
+        try:
+            max_age = duration(setting)
+            rotate_every = duration(lease.get("rotate_every"))
+        except ValueError:
+            continue  # one is absent or `never`, or the schema reports it
         if max_age < rotate_every:
             message = (
                 f"longer than `max_age: {duration_text(max_age)}`, so each generation would be"
@@ -222,13 +213,6 @@ def _max_age_errors(data: dict[str, Any]) -> ValidationErrors:
                 " `max_age`"
             )
             yield ("secrets", name, "lease", "rotate_every"), message
-
-
-def _seconds_or_none(value: object) -> float | None:
-    try:
-        return duration(value)
-    except ValueError:
-        return None
 
 
 class _ServiceFile(NamedTuple):
@@ -245,7 +229,6 @@ class _ServiceFileIndex:
     def __init__(self) -> None:
         self._by_path: dict[str, _ServiceFile] = {}
         self._by_folder: dict[str, _ServiceFile] = {}
-        self._count = 0
 
     def first_clash(self, target: str) -> _ServiceFile | None:
         """Return the first file that is at a target's path, below it, or at a parent folder."""
@@ -255,8 +238,7 @@ class _ServiceFileIndex:
         return min(filter(None, clashes), default=None)
 
     def add(self, secret: str, target: str) -> None:
-        file = _ServiceFile(self._count, secret, target)
-        self._count += 1
+        file = _ServiceFile(len(self._by_path), secret, target)
         path = mount_path_of(target)
         self._by_path.setdefault(path, file)
         for folder in _parent_folders(path):
@@ -284,31 +266,19 @@ def _file_targets_of_service(
     name: str, secret: object, entries: object
 ) -> Iterator[tuple[Key, str]]:
     """Yield the targets of a service's entry or list of entries, each with its entry's subkey."""
-    if not isinstance(entries, list):
-        for target in _file_targets_of_service_entry(name, secret, as_mapping(entries)):
-            yield (), target
-        return
-    for index, entry in enumerate(entries):
-        for target in _file_targets_of_service_entry(name, secret, as_mapping(entry)):
-            yield (index,), target
-
-
-def _file_targets_of_service_entry(
-    name: str, secret: object, entry: Mapping[str, Any]
-) -> list[str]:
-    if isinstance(entry.get("target"), str):
-        return [entry["target"]]
-    if "target" in entry:
-        return []  # malformed: the schema reports it
-    if "file" in entry:
-        return [docker_base_name_of_file(name, str(entry["file"]))]
-    return sorted(set(_docker_secret_names_without_version(name, secret)))
-
-
-def _docker_secret_names_without_version(name: str, secret: object) -> list[str]:
-    """Return the names of a secret's Docker secrets without ``_vN``: one for each file."""
-    files = files_section_of(secret) or [""]
-    return [docker_base_name_of_file(name, str(file)) for file in files]
+    entry = as_mapping(entries)
+    if isinstance(entries, list):
+        for index, each in enumerate(entries):
+            for _, target in _file_targets_of_service(name, secret, as_mapping(each)):
+                yield (index,), target
+    elif "target" in entry:
+        if isinstance(entry["target"], str):  # otherwise the schema reports it
+            yield (), entry["target"]
+    elif "file" in entry:
+        yield (), docker_base_name_of_file(name, str(entry["file"]))
+    else:
+        for stem in sorted({stem for _, stem, _ in _file_sections(name, secret)}):
+            yield (), stem
 
 
 def _clash_message(name: str, service: str, target: str, other: _ServiceFile) -> str:
@@ -380,7 +350,9 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
     owners = {name.lower(): f"the secret `{name}`" for name in secrets}
     for name, secret in secrets.items():
         if files_section_of(secret):
-            yield from _misplaced_file_key_errors(name, secret)
+            message = "each of the `files` has its own: move this there"
+            for key in _keys_beside_files(name, secret, _PER_FILE_KEYS):
+                yield key, message
         yield from _all_files_errors(name, as_mapping(secret))
         for file, section in files_section_of(secret).items():
             key = ("secrets", name, "files", file)
@@ -398,13 +370,11 @@ def file_errors(data: Mapping[str, Any]) -> ValidationErrors:
             owners[stem.lower()] = f"the file `{file}` of `{name}`"
 
 
-def _misplaced_file_key_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
-    message = "each of the `files` has its own: move this there"
-    for key in _PER_FILE_KEYS:
-        if key in secret:
-            yield ("secrets", name, key), message
+def _keys_beside_files(name: str, secret: Mapping[str, Any], keys: Iterable[str]) -> Iterator[Key]:
+    """Yield those of some keys that a secret has, and ``kv.field``."""
+    yield from (("secrets", name, key) for key in keys if key in secret)
     if "field" in as_mapping(secret.get("kv")):
-        yield ("secrets", name, "kv", "field"), message
+        yield "secrets", name, "kv", "field"
 
 
 def _all_files_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
@@ -414,11 +384,10 @@ def _all_files_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
     if "kv" not in secret:
         yield ("secrets", name, "files"), "`all` is for `kv`: list the files"
     message = "`files: all` makes a file of each field, named after it: leave this out"
-    for key in ("format", "template", "stack_keys", "adopt_names"):
-        if key in secret:
-            yield ("secrets", name, key), message
-    if "field" in as_mapping(secret.get("kv")):
-        yield ("secrets", name, "kv", "field"), message
+    for key in _keys_beside_files(
+        name, secret, ("format", "template", "stack_keys", "adopt_names")
+    ):
+        yield key, message
     if isinstance(secret.get("alias"), str):
         yield ("secrets", name, "alias"), "each field's alias is called `NAME_FIELD`: write `true`"
 
@@ -464,7 +433,7 @@ def _clashes_in_adopt_names(data: Mapping[str, Any]) -> ValidationErrors:
     """Yield an error for each ``adopt_names`` entry with two owners: a stack's key needs one."""
     owners: dict[str, str] = {}
     for name, secret in as_mapping(data.get("secrets")).items():
-        owners |= {stem: stem for stem in _docker_secret_names_without_version(name, secret)}
+        owners |= {stem: stem for _, stem, _ in _file_sections(name, secret)}
         owners |= dict.fromkeys(_adopt_names_listed_in(secret), name)
     for key, file in _find_keys_matching(data, ("secrets", "*", "files", "*")):
         _, secret_name, _, file_name = key

@@ -109,19 +109,18 @@ def _kv_sections(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], 
     yield ("poll", "trigger", "path"), as_mapping(data.get("poll")).get("trigger")
 
 
-def reserved_path_excludes(
-    tree: str, status: Status | None, trigger: str = "", requests: Requests | None = None
-) -> Iterator[str]:
+def reserved_path_excludes(tree: str, document: Document) -> Iterator[str]:
     """Yield the ``exclude`` patterns that keep status, trigger and requests out of a tree.
 
     Args:
         tree: The tree's folder, as ``MOUNT/PREFIX``.
-        trigger: The trigger's path, as ``MOUNT/PATH``; empty if there is none.
     """
+    status, requests = document.vault.status, document.vault.requests
+    trigger = document.poll.trigger
     folder = f"{tree.rstrip('/')}/"
     for path, suffix in (
         (f"{status.mount}/{status.prefix}" if status else "", "/*"),
-        (trigger, ""),
+        (f"{trigger.mount}/{trigger.path}" if trigger else "", ""),
         (f"{requests.mount}/{requests.prefix}" if requests else "", "/*"),
     ):
         if path.startswith(folder):

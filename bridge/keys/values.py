@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from typing import Annotated, Any
-from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
@@ -139,13 +138,6 @@ def _validate_database_url(value: str) -> str:
 _DATABASES = ("postgresql", "postgres", "mysql", "mariadb")
 
 
-def is_plain_http_to_remote_host(address: str) -> bool:
-    """Return whether tokens and values would cross a network in clear text."""
-    parts = urlsplit(address)
-    local = {"localhost", "127.0.0.1", "::1"}
-    return parts.scheme == "http" and parts.hostname not in local
-
-
 def docker_host(value: str) -> str:
     """Normalise an engine address to the form that Docker's clients accept.
 
@@ -165,10 +157,8 @@ def docker_host(value: str) -> str:
 
 
 def _parse_listen_address(value: object) -> str:
-    if isinstance(value, IntWithYamlText | int):
-        raise ValueError('an address in quotes is needed, as in ":9180"')  # noqa: TRY004 - for users
     if not isinstance(value, str):
-        raise ValueError('a text is needed, as in ":9180"')  # noqa: TRY004 - as above
+        raise ValueError('an address in quotes is needed, as in ":9180"')  # noqa: TRY004 - for users
     listen_address(value)
     return value.strip()
 

@@ -62,13 +62,11 @@ class VaultVariables:
     Attributes:
         tool: ``vault`` or ``bao``: the command whose settings apply.
         names: The whole name of each variable that counts, by its name without the prefix.
-        unused_address: The address variable that lost against the other one; otherwise None.
     """
 
     environ: Mapping[str, str]
     tool: str
     names: Mapping[str, str]
-    unused_address: str | None
 
     @classmethod
     def of_operator(cls, environ: Mapping[str, str], *, prefer_agent: bool) -> VaultVariables:
@@ -84,7 +82,7 @@ class VaultVariables:
             names |= _bao_variables_without_vault_counterpart(environ)
         if prefer_agent and environ.get(names.get("AGENT_ADDR", "")):
             names.pop("ADDR", None)
-        return cls._from_variable_names(environ, tool, names)
+        return cls(environ, tool, names)
 
     @classmethod
     def of_bridge(cls, environ: Mapping[str, str], *, has_address: bool) -> VaultVariables:
@@ -98,14 +96,13 @@ class VaultVariables:
             if has_address or environ.get("VAULT_AGENT_ADDR")
             else _choose_vault_or_bao(environ)
         )
-        return cls._from_variable_names(environ, tool, _variable_names_read_by_tool(tool, environ))
+        return cls(environ, tool, _variable_names_read_by_tool(tool, environ))
 
-    @classmethod
-    def _from_variable_names(
-        cls, environ: Mapping[str, str], tool: str, names: dict[str, str]
-    ) -> VaultVariables:
-        addresses = [names[n] for n in _SETTINGS["address"] if environ.get(names.get(n, ""))]
-        return cls(environ, tool, names, addresses[1] if addresses[1:] else None)
+    @property
+    def unused_address(self) -> str | None:
+        """The address variable that lost against the other one, if both are set."""
+        server, agent = (self.names.get(name, "") for name in _SETTINGS["address"])
+        return agent if self.environ.get(server) and self.environ.get(agent) else None
 
     def variable_for(self, key: str) -> str | None:
         """Return the name of the variable that sets a key below ``vault``."""

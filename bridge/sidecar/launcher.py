@@ -9,9 +9,16 @@ from importlib import resources
 from pathlib import Path
 
 from bridge import encode
-from bridge.config.vault_variables import FILE_VARIABLES
 from bridge.runtime.processes import this_host
 from bridge.runtime.text_files import read_bytes
+
+FILE_VARIABLES = tuple(
+    f"{prefix}_{name}"
+    for prefix in ("VAULT", "BAO")
+    for name in ("CACERT", "CAPATH", "CLIENT_CERT", "CLIENT_KEY", "TOKEN_PATH", "CONFIG_PATH")
+)
+"""The variables that name a file or folder, which a command in a container must be able to see."""
+
 
 MODE = 0o755
 

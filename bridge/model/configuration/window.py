@@ -16,7 +16,6 @@ _WEEK = 7 * 24 * 3600
 _YEAR = 54 * _WEEK
 _WINDOW_PATTERN = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
 _DAY_RANGE = re.compile(r"([A-Za-z]+)(?:-([A-Za-z]+))?")
-_SEPARATOR = re.compile(r"\s*([-\u2013,])\s*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +44,8 @@ class Window:
         Raises:
             ValueError: The text is invalid, or the time zone is unknown.
         """
-        match = _WINDOW_PATTERN.fullmatch(_SEPARATOR.sub(_normalised_separator, allow.strip()))
+        with_hyphens = allow.strip().replace("\u2013", "-")
+        match = _WINDOW_PATTERN.fullmatch(re.sub(r"\s*([-,])\s*", r"\1", with_hyphens))
         if match is None:
             raise ValueError("days and times are needed, as in `Mon-Fri 22:00-04:00`")
         opens, closes = (
@@ -175,10 +175,6 @@ def longest_seconds_without_window(windows: Iterable[Window], now: float) -> flo
         if closed_at > now + _YEAR - _WEEK:
             break  # the spans of a window in another time zone may have run out
     return longest
-
-
-def _normalised_separator(match: re.Match[str]) -> str:
-    return "," if match[1] == "," else "-"
 
 
 def _minutes_after_midnight(hours: str, minutes: str) -> int:

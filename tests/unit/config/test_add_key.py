@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.config.add_key import yaml_text_with_key_added
+from bridge.config.yaml_file import yaml_text_with_key_added
 
 
 @pytest.mark.parametrize(

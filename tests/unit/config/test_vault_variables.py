@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from bridge.cli import cli
 from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import load
-from bridge.config.without_vault import load_without_vault
+from bridge.config.load import load_without_vault
 from bridge.keys.vault_variables import vault_from_environment
 
 ADDRESS, OTHER = "https://gateway.invalid/vault", "https://other.invalid"

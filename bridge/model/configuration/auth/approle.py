@@ -10,8 +10,6 @@ from typing import ClassVar
 
 from bridge.model.configuration.auth.method import AuthMethod, SecretIdFile
 
-_COUNTS_TOWARDS_LOCKOUT = re.compile(r"invalid (role|secret|credentials)")
-
 
 @dataclass(frozen=True, slots=True)
 class AppRole(AuthMethod):
@@ -31,11 +29,6 @@ class AppRole(AuthMethod):
     mount: str = "approle"
     secret_id_wrapped: bool = False
     secret_id_ttl: float = 32 * 86400.0
-
-    @property
-    def files(self) -> tuple[str, ...]:
-        """The files of the role id and of the secret id."""
-        return (self.role_id_file, self.secret_id_file)
 
     @property
     def bearer_file(self) -> str | None:
@@ -74,7 +67,7 @@ class AppRole(AuthMethod):
 
         Vault may count such a login towards locking the role.
         """
-        return bool(_COUNTS_TOWARDS_LOCKOUT.search(error_text))
+        return bool(re.search(r"invalid (role|secret|credentials)", error_text))
 
     def role_path(self, default_role: str) -> str:
         """Return the API path of the AppRole named ``default_role``.

@@ -24,11 +24,6 @@ class CertLogin(AuthMethod):
     mount: str = "cert"
 
     @property
-    def files(self) -> tuple[str, ...]:
-        """The files of the certificate and of its key."""
-        return self.client_certificate
-
-    @property
     def client_certificate(self) -> tuple[str, str]:
         """The certificate file and key file for the login, used instead of ``vault.cert_file``."""
         return (self.cert_file, self.key_file)

@@ -23,11 +23,6 @@ class JwtLogin(AuthMethod):
     mount: str = "jwt"
 
     @property
-    def files(self) -> tuple[str, ...]:
-        """The JWT's file."""
-        return (self.jwt_file,)
-
-    @property
     def signed_claims_file(self) -> str:
         """The JWT's file."""
         return self.jwt_file

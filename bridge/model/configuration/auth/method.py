@@ -33,7 +33,7 @@ class AuthMethod(ABC):
     Attributes:
         key: The value of ``vault.auth.method``, which is also Vault's type of the auth method.
         display_name: The method's name in messages.
-        file_keys: The configuration's keys for ``files``, each ending in ``_file``.
+        file_keys: The keys for ``files``, each ending in ``_file``. Its fields have these names.
         takes_role: Whether the configuration has the key ``role``.
         logs_in: Whether the bridge obtains the token by a login, and so may replace and revoke it.
     """
@@ -49,9 +49,9 @@ class AuthMethod(ABC):
     # --- the credential ---------------------------------------------------------------------------
 
     @property
-    @abstractmethod
     def files(self) -> tuple[str, ...]:
         """The paths of the files that hold the credential."""
+        return tuple(getattr(self, key) for key in self.file_keys)
 
     @property
     def bearer_file(self) -> str | None:

@@ -21,11 +21,6 @@ class TokenFile(AuthMethod):
     token_file: str
 
     @property
-    def files(self) -> tuple[str, ...]:
-        """The token file."""
-        return (self.token_file,)
-
-    @property
     def bearer_file(self) -> str:
         """The token file."""
         return self.token_file
