@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 
 from bridge.check.credentials import check_credentials, check_rights_for_credentials_without_entry
 from bridge.check.logins_and_probes import (
     check_precheck_database_drivers,
     check_precheck_databases_are_reachable,
 )
+from bridge.check.outage import check_windows
 from bridge.check.outputs import (
+    check_access_to_requests_in_vault,
     check_audit,
     check_http,
     check_notification_urls,
     check_status_can_be_written_to_vault,
 )
-from bridge.check.requests import check_access_to_requests_in_vault
 from bridge.check.swarm import check_swarm
 from bridge.check.templates import check_templates_fit_credentials, check_templates_read_fields
 from bridge.check.vault import check_vault
-from bridge.check.windows import check_windows
+from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.findings import Finding, Level
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -53,12 +55,16 @@ def check(
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
         if vault_view is not None:
-            yield from check_templates_fit_credentials(vault, swarm, desired, now)
-            yield from check_credentials(vault, vault_view, swarm, desired, now)
+            view = None
+            with suppress(BridgeError):  # the check of the swarm reports that
+                view = read_swarm_view(swarm, desired.instance, now)
+            yield from check_templates_fit_credentials(vault, view, desired)
+            yield from check_credentials(vault, vault_view, view, desired, now)
             yield from check_windows(vault, vault_view, desired, now)
-            yield from check_rights_for_credentials_without_entry(
-                vault, swarm, desired, settings.vault, now
-            )
+            if view:
+                yield from check_rights_for_credentials_without_entry(
+                    vault, view, desired, settings.vault
+                )
         yield from check_status_can_be_written_to_vault(vault, desired, settings.vault)
         yield from check_access_to_requests_in_vault(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
 
 from bridge.check.outage import check_outage_tolerance
 from bridge.decide.credentials.orphaned_users import why_user_survives_revocation
@@ -11,7 +10,6 @@ from bridge.decide.credentials.shared_user import (
     are_leases_of_one_user,
     leases_of_one_user_message,
 )
-from bridge.errors import BridgeError
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Desired
@@ -20,26 +18,21 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
-from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.policy.kept import still_needed_rules
-from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.checks import check_capabilities
 
 
 def check_credentials(
-    vault: Vault, view: VaultView, swarm: Swarm, desired: Desired, now: float
+    vault: Vault, view: VaultView, swarm: SwarmView | None, desired: Desired, now: float
 ) -> Iterator[Finding]:
     """Report how long an outage may last, and the users that no revocation reaches."""
     if not any(secret.leased or secret.content.lease for secret in desired.secrets):
         return
-    swarm_view = None
-    with suppress(BridgeError):  # reported by the check of the swarm
-        swarm_view = read_swarm_view(swarm, desired.instance, now)
-    yield from check_outage_tolerance(vault, view, desired, now, swarm=swarm_view)
-    if swarm_view:
-        yield from _check_for_users_that_survive_revocation(swarm_view, view, desired.instance)
-        yield from _check_for_leases_of_one_user(swarm_view, desired)
+    yield from check_outage_tolerance(vault, view, desired, now, swarm=swarm)
+    if swarm:
+        yield from _check_for_users_that_survive_revocation(swarm, view, desired.instance)
+        yield from _check_for_leases_of_one_user(swarm, desired)
 
 
 def _check_for_users_that_survive_revocation(
@@ -83,14 +76,10 @@ def _check_for_leases_of_one_user(swarm: SwarmView, desired: Desired) -> Iterato
 
 
 def check_rights_for_credentials_without_entry(
-    vault: Vault, swarm: Swarm, desired: Desired, settings: VaultSettings, now: float
+    vault: Vault, swarm: SwarmView, desired: Desired, settings: VaultSettings
 ) -> Iterator[Finding]:
     """Report each right that a credential in the swarm needs, although no entry does."""
-    try:
-        view = read_swarm_view(swarm, desired.instance, now)
-    except BridgeError:
-        return  # reported by the check of the swarm
-    for name, rules in still_needed_rules(desired, settings, view).items():
+    for name, rules in still_needed_rules(desired, settings, swarm).items():
         # Without its role, only the maximum expiry of a credential is unknown.
         if writes := tuple(rule for rule in rules if "update" in rule.capabilities):
             yield from check_capabilities(vault, f"Docker secret {name}", writes)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from math import ceil
 
-from bridge.check.estimate import (
-    describe_daily_vault_load,
-    periodic_vault_requests_by_purpose,
-    suggest_setting_to_lower_load,
-)
+from rich.filesize import decimal
+
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
@@ -20,10 +18,12 @@ from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.source import InvalidatedBy
-from bridge.observe.vault import trigger
+from bridge.observe.vault import requests, trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
-from bridge.observe.vault.pace import PollLoad, poll_periods_for
+from bridge.observe.vault.pace import PollLoad, PollLoadShare, PollPeriods, poll_periods_for
+from bridge.observe.vault.schedule import LONGEST_PERIOD
 from bridge.report.terminal.rows import counted
+from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
@@ -158,3 +158,68 @@ def _finding_for_polling_by_path(
         )
         message += missing_rules_suffix(*rules)
     return Finding(Level.NOTE, "vault", message)
+
+
+AUDIT_BYTES = (4_000, 9_500)
+"""Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
+
+_DAY = 86400
+
+_MIN_SAVING_SHARE = 0.1
+"""The least share of the requests that a setting must save."""
+
+
+def periodic_vault_requests_by_purpose(
+    pace: PollPeriods, settings: Settings
+) -> list[PollLoadShare]:
+    """Return all periodic requests but the renewals, which are few and depend on TTLs."""
+    parts = list(pace.parts)
+    if settings.vault.trigger:
+        parts.append(PollLoadShare("`poll.trigger`", 1, trigger.PERIOD))
+    if settings.vault.requests:
+        parts.append(PollLoadShare("`vault.requests`", 1, requests.PERIOD))
+    if settings.vault.status:
+        # a heartbeat, and a document is reread
+        parts.append(PollLoadShare("`vault.status`", 2, HEARTBEAT_INTERVAL))
+    return parts
+
+
+def describe_daily_vault_load(parts: Sequence[PollLoadShare]) -> str:
+    """Return a sentence on the requests of a day, with the parts that add up to them."""
+    total = sum(map(_requests_per_day, parts))
+    low, high = (decimal(total * size) for size in AUDIT_BYTES)
+    text = f"That makes {total:,} requests and about {low} to {high} of audit log a day"
+    if len(parts) > 1:
+        text += (
+            f" ({', '.join(f'{_requests_per_day(part):,} for {part.subject}' for part in parts)})"
+        )
+    return text
+
+
+def suggest_setting_to_lower_load(load: PollLoad, settings: Settings) -> str | None:
+    """Return a setting that lowers the load, and by how much; None if none is worth it."""
+    pace = poll_periods_for(load, settings)
+    longer = max(LONGEST_PERIOD, float(ceil(2 * pace.longest)))
+    price = ""
+    if load.lookups or load.urgent or load.pairs:
+        price = ", but a credential that is revoked or rotated in Vault is noticed that late"
+    candidates = (
+        ("poll.at_rest", replace(settings, poll_at_rest=longer), ""),
+        ("poll.interval", replace(settings, poll_interval=longer), price),
+    )
+    for key, changed, caveat in candidates:
+        saved = 1 - _idle_requests_per_second(load, changed) / _idle_requests_per_second(
+            load, settings
+        )
+        if saved >= _MIN_SAVING_SHARE:
+            return f"`{key}: {duration_text(longer)}` saves {100 * saved:.0f} %{caveat}"
+    return None
+
+
+def _idle_requests_per_second(load: PollLoad, settings: Settings) -> float:
+    parts = periodic_vault_requests_by_purpose(poll_periods_for(load, settings), settings)
+    return sum(part.requests / part.period for part in parts)
+
+
+def _requests_per_day(part: PollLoadShare) -> int:
+    return round(part.requests * _DAY / part.period)

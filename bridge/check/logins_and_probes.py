@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from bridge.errors import Exit
@@ -43,18 +43,17 @@ def check_precheck_databases_are_reachable(desired: Desired) -> Iterator[Finding
             yield Finding(Level.OK, where, f"{precheck} accepts connections")
 
 
-def check_probes(desired: Desired, services: Iterable[str]) -> Iterator[Finding]:
+def check_probes(desired: Desired, services: Container[str]) -> Iterator[Finding]:
     """Run the probe of each mapped service once, against its current state.
 
     Args:
         services: Names of the services that exist in the swarm.
     """
-    existing = set(services)
     mapped = dict.fromkeys(m.service for s in desired.secrets for m in s.services)
     probes = {
         name: probe
         for name in mapped
-        if name in existing and (probe := probe_for(name, desired.verify))
+        if name in services and (probe := probe_for(name, desired.verify))
     }
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as pool:
         failures = pool.map(lambda name: ProbeAttempt(probes[name], name).run(), probes)

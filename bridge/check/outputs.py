@@ -1,4 +1,4 @@
-"""Checks the outputs: evidence, HTTP, notifications and the status in Vault. Sends nothing."""
+"""Checks evidence, HTTP, notifications, and the status and requests in Vault. Sends nothing."""
 
 from __future__ import annotations
 
@@ -12,12 +12,15 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.observe.vault.requests import PERIOD, read_kv_version_metadata
 from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
 from bridge.report.policy.rules import signing_rules
+from bridge.report.vault_status.requests import request_reader_rules
 from bridge.report.vault_status.rules import status_writer_rules
 from bridge.servers.receiver import url_warnings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import mount_and_engine_type_of
+from bridge.sources.kv.source import KvPath
 
 
 def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
@@ -152,3 +155,42 @@ def check_status_can_be_written_to_vault(
     yield from (Finding(Level.ERROR, _STATUS_KEY, problem, Exit.HELD) for problem in problems)
     if not problems:
         yield Finding(Level.OK, _STATUS_KEY, f"the bridge may write its status to {folder}")
+
+
+_REQUESTS_KEY = "vault.requests"
+_WRITING = frozenset(("create", "update", "patch", "root"))
+
+
+def check_access_to_requests_in_vault(
+    vault: Vault, instance: str, settings: VaultSettings
+) -> Iterator[Finding]:
+    """Report missing and excess capabilities for the requests, and a mount that is not KV v2."""
+    if settings.requests is None:
+        return
+    path = KvPath(settings.namespace, settings.requests.mount, settings.requests.path(instance))
+    _, data_rule = rules = request_reader_rules(instance, settings)
+    try:
+        granted = vault.capabilities([rule.path for rule in rules])
+    except VaultError as error:
+        yield Finding(Level.WARNING, _REQUESTS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
+        return
+    missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
+    for rule in missing:
+        message = f"the bridge's token may not read {rule.path}" + missing_rules_suffix(rule)
+        yield Finding(Level.ERROR, _REQUESTS_KEY, message, Exit.HELD)
+    if missing:
+        return
+    try:
+        read_kv_version_metadata(vault, path)
+    except VaultError as error:
+        code = Exit.HELD if isinstance(error, VaultRefused) else error.exit_code
+        yield Finding(Level.ERROR, _REQUESTS_KEY, str(error), code)
+        return
+    message = f"{path} is read every {PERIOD:g}s; `vault-bridge policy --requester` is for writers"
+    yield Finding(Level.OK, _REQUESTS_KEY, message)
+    if _WRITING.intersection(granted[data_rule.path]):
+        message = f"the bridge's own token may write requests: leave it `read` on {data_rule.path}"
+        yield Finding(Level.WARNING, _REQUESTS_KEY, message)
+    if settings.status is None:
+        message = "requesters without access to Docker see no answer: set `vault.status` too"
+        yield Finding(Level.WARNING, _REQUESTS_KEY, message)

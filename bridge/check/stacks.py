@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bridge.check.service_settings import message_that_deploy_restarts_service_again
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
-from bridge.model.swarm.view import SwarmView
-from bridge.setup.advice import message_that_deploy_restarts_service_again
+from bridge.model.swarm.view import SwarmView, group_by_key
 
 
 def check_for_stack_services_without_alias(desired: Desired, view: SwarmView) -> Iterator[Finding]:
@@ -18,17 +18,11 @@ def check_for_stack_services_without_alias(desired: Desired, view: SwarmView) ->
     The swarm does not keep a stack's file, and a service's references may be the bridge's own. So
     the secret name in that file is unknown here.
     """
-    without_alias: dict[str, list[str]] = {}
-    for secret in desired.secrets:
-        for mapping in secret.services:
-            service = view.service_by_name.get(mapping.service)
-            if (
-                service
-                and service.stack
-                and not service.is_job_never_updated
-                and _lacks_alias(secret, service)
-            ):
-                without_alias.setdefault(service.name, []).append(secret.name)
+    without_alias = group_by_key(
+        (service.name, secret.name)
+        for secret, service in _listed_services_of_stacks(desired, view)
+        if not service.is_job_never_updated and _lacks_alias(secret, service)
+    )
     for name, secrets in without_alias.items():
         yield Finding(
             Level.NOTE,
@@ -52,12 +46,20 @@ def _lacks_alias(secret: DesiredSecret, service: Service) -> bool:
 def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, list[str]]:
     """Return the aliases that the file of each service's stack may name for it."""
     aliases: dict[str, list[str]] = {}
+    for secret, service in _listed_services_of_stacks(desired, view):
+        for _, alias in secret.aliases:
+            aliases.setdefault(service.name, []).append(alias)
+    return aliases
+
+
+def _listed_services_of_stacks(
+    desired: Desired, view: SwarmView
+) -> Iterator[tuple[DesiredSecret, Service]]:
     for secret in desired.secrets:
         for mapping in secret.services:
             service = view.service_by_name.get(mapping.service)
-            if service and service.stack and secret.aliases:
-                aliases.setdefault(service.name, []).extend(name for _, name in secret.aliases)
-    return aliases
+            if service and service.stack:
+                yield secret, service
 
 
 def check_aliases(desired: Desired, view: SwarmView) -> Iterator[Finding]:

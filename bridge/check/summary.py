@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 
 from bridge.model.reporting.findings import Finding, Level, lacks_rights, missing_rules_suffix
+from bridge.model.swarm.view import group_by_key
 from bridge.report.terminal.rows import abbreviated_list, counted
 
 _MAX_PASSED_LISTED = 6
@@ -29,11 +29,10 @@ _INSTALLATION = (
 """Sections whose checks do not multiply with the secrets and services."""
 
 
-def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
+def summarize_findings(findings: list[Finding]) -> list[Finding]:
     """Return the findings with those of one cause merged, and the passed ones counted."""
-    all_findings = list(findings)
-    passed = [finding for finding in all_findings if finding.level == Level.OK]
-    problems = [finding for finding in all_findings if finding.level != Level.OK]
+    passed = [finding for finding in findings if finding.level == Level.OK]
+    problems = [finding for finding in findings if finding.level != Level.OK]
     problems = _merge_missing_rights(problems)
     problems = _merge_findings_by_key(problems, lambda finding: finding.cause or finding)
     problems = _merge_findings_by_key(problems, lambda finding: (finding.level, finding.message))
@@ -45,15 +44,10 @@ def summarize_findings(findings: Iterable[Finding]) -> list[Finding]:
     return [*passed, *problems]
 
 
-def with_one_line_for_each_gist(findings: Iterable[Finding]) -> list[Finding]:
+def with_one_line_for_each_gist(findings: list[Finding]) -> list[Finding]:
     """Shorten the warnings about services, which each deploy repeats, and put them first."""
-    names_by_gist: defaultdict[str, list[str]] = defaultdict(list)
-    others = []
-    for finding in findings:
-        if finding.gist:
-            names_by_gist[finding.gist].append(finding.where)
-        else:
-            others.append(finding)
+    names_by_gist = group_by_key((f.gist, f.where) for f in findings if f.gist)
+    others = [finding for finding in findings if not finding.gist]
     lines = (
         Finding(Level.WARNING, abbreviated_list(dict.fromkeys(names)), gist)
         for gist, names in names_by_gist.items()
@@ -87,13 +81,11 @@ def _merge_missing_rights(problems: list[Finding]) -> list[Finding]:
 def _merge_findings_by_key(
     problems: list[Finding], key: Callable[[Finding], Hashable]
 ) -> list[Finding]:
-    groups: defaultdict[Hashable, list[Finding]] = defaultdict(list)
-    for finding in problems:
-        groups[key(finding)].append(finding)
+    groups = group_by_key((key(finding), finding) for finding in problems)
     return [_merge_findings(group) for group in groups.values()]
 
 
-def _merge_findings(group: list[Finding]) -> Finding:
+def _merge_findings(group: Sequence[Finding]) -> Finding:
     """Return the first of the worst findings, naming every key or service that is as bad."""
     worst = max(group, key=_severity)
     if len(group) == 1:

@@ -9,13 +9,18 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge.check.adoption import hold_message_with_adoption_advice
-from bridge.check.bake import check_bake
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.check.images import check_images_are_pinned
 from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
-from bridge.check.redis import check_for_redis_server
 from bridge.check.restarts import check_for_harmful_restarts
+from bridge.check.service_settings import (
+    Json,
+    advice_to_survive_wrong_value,
+    check_bake,
+    check_for_redis_server,
+    check_images_are_pinned,
+    rollout_safety_advice,
+)
 from bridge.check.stacks import (
     aliases_by_service,
     check_aliases,
@@ -52,12 +57,7 @@ from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
-from bridge.setup.advice import (
-    advice_to_survive_wrong_value,
-    rollout_safety_advice,
-)
 
-Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
 _SOCKET_PARENT_FOLDERS = ("/", "/run", "/var", "/var/run")
@@ -137,12 +137,12 @@ def check_swarm(
 
 def _services_on_host_network(tasks: Iterable[Json]) -> set[str]:
     """Return the ids of the services on the network `host`. Only tasks have a network's name."""
-    service_ids = set()
-    for task in tasks:
-        for attachment in task.get("NetworksAttachments") or ():
-            if attachment["Network"]["Spec"].get("Name") == "host":
-                service_ids.add(task["ServiceID"])
-    return service_ids
+    return {
+        task["ServiceID"]
+        for task in tasks
+        for attachment in task.get("NetworksAttachments") or ()
+        if attachment["Network"]["Spec"].get("Name") == "host"
+    }
 
 
 def _check_task_history_limit(info: Json | None) -> Iterator[Finding]:
@@ -255,17 +255,16 @@ def _check_services(
     nodes: Sequence[Json],
     on_host_network: Collection[str],
 ) -> Iterator[Finding]:
-    advised: set[str] = set()
-    image_names: dict[str, str] = {}
+    configured: dict[str, Service] = {}
     unmapped = _version_ids_of_unconfigured_secrets(desired, view)
     owners = secret_names_by_hand_made_name(desired.secrets)
-    aliases, timeout = aliases_by_service(desired, view), desired.rollout.timeout
+    aliases = aliases_by_service(desired, view)
+
     for secret in desired.secrets:
         for mapping in secret.services:
             where = _describe_origin_of_service_mapping(secret, mapping)
             service = view.service_by_name.get(mapping.service)
-            raw = services.get(service.id) if service else None
-            if service is None or raw is None:
+            if service is None or service.id not in services:
                 message = missing_service_message(mapping.service, secret, view, desired.instance)
                 message += f" (to do: {format_steps(USUAL_STEPS[Reason.SERVICE_MISSING])})"
                 cause = f"no service {mapping.service}"
@@ -274,32 +273,29 @@ def _check_services(
             yield from _check_secret_in_service(
                 secret, mapping, service, view, desired.instance, unmapped, owners=owners
             )
-            if service.id not in advised:
-                advised.add(service.id)
-                if not service.is_job_never_updated:
-                    image_names[service.name] = _image_name(raw)
-                named = aliases.get(service.name, ())
+            if service.id not in configured:
+                configured[service.id] = service
+                raw = services[service.id]
                 yield from _check_spec(
                     service,
                     raw,
                     images,
                     nodes,
-                    timeout,
-                    aliases=named,
-                    is_worker=service.is_rolled_as_worker,
+                    desired.rollout.timeout,
+                    aliases=aliases.get(service.name, ()),
                     on_host_network=service.id in on_host_network,
                 )
-                yield from check_bake(
-                    service, raw, (images or {}).get(_image_name(raw)), desired.rollout
-                )
+                yield from check_bake(service, raw, _image_of(raw, images), desired.rollout)
                 yield from check_for_unknown_service_kind(service, view, desired.rollout)
                 if service.is_rolled_as_worker:
                     yield from check_worker(view.history_of(service), raw)
     for service in view.services:
-        if raw := services.get(service.id):
-            image = (images or {}).get(_image_name(raw))
-            yield from check_for_redis_server(service, raw, image, desired.secrets)
-    yield from check_images_are_pinned(image_names)
+        if listed := services.get(service.id):
+            yield from check_for_redis_server(
+                service, listed, _image_of(listed, images), desired.secrets
+            )
+    updated = (service for service in configured.values() if not service.is_job_never_updated)
+    yield from check_images_are_pinned({s.name: _image_name(services[s.id]) for s in updated})
     yield from check_for_harmful_restarts(desired, view)
     yield from check_for_stack_services_without_alias(desired, view)
     yield from check_aliases(desired, view)
@@ -314,7 +310,6 @@ def _check_spec(
     timeout: float,
     *,
     aliases: Sequence[str],
-    is_worker: bool,
     on_host_network: bool,
 ) -> Iterator[Finding]:
     """Report a service's own settings that endanger its rollouts, or the swarm."""
@@ -340,29 +335,29 @@ def _check_spec(
     if shortage := why_no_room_for_task(raw["Spec"], nodes):
         message = f"{Reason.CANNOT_BE_SCHEDULED}: {shortage}"
         yield Finding(Level.ERROR, service.name, message, Exit.HELD)
-    image = (images or {}).get(_image_name(raw))
-    has_read_images, tasks = images is not None, service.desired_tasks
+    image = _image_of(raw, images)
+    tasks = service.desired_tasks
     has_room = not why_no_room_for_task(
         {**raw["Spec"], "UpdateConfig": {"Order": "start-first"}}, nodes
     )
     warnings = rollout_safety_advice(
         raw,
         image,
-        was_image_inspected=has_read_images,
+        was_image_inspected=images is not None,
         tasks=tasks,
         timeout=timeout,
         aliases=aliases,
-        is_worker=is_worker,
+        is_worker=service.is_rolled_as_worker,
         has_room=has_room,
         on_host_network=on_host_network,
     )
-    for warning in warnings:
-        yield Finding(Level.WARNING, service.name, str(warning), gist=warning.gist)
+    for gist, message in warnings:
+        yield Finding(Level.WARNING, service.name, message, gist=gist)
     # Most services lack the delay, so it is only a note, which `deploy` does not repeat.
     note = advice_to_survive_wrong_value(
         raw["Spec"], image, tasks, has_room=has_room and not on_host_network
     )
-    if note and not is_worker:
+    if note and not service.is_rolled_as_worker:
         yield Finding(Level.NOTE, service.name, note)
 
 
@@ -448,6 +443,10 @@ def _image_name(raw: Json) -> str:
     return str(container.get("Image", ""))
 
 
+def _image_of(raw: Json, images: Mapping[str, Any] | None) -> Json | None:
+    return (images or {}).get(_image_name(raw))
+
+
 def why_no_room_for_task(spec: Json, nodes: Iterable[Json]) -> str:
     """Return why no node has room for a new task while the old ones run; empty if one has.
 
@@ -471,10 +470,11 @@ def why_no_room_for_task(spec: Json, nodes: Iterable[Json]) -> str:
     nodes_fit = "node fits" if fitting == 1 else "nodes fit"
     count = counted(tasks, "task")
     ports = _host_ports(spec)
-    is_global = "Global" in spec["Mode"]
     remedy = "set `update_config: {order: stop-first}`"
     # A global service fills any new node. With a writable mount, two tasks would share data.
-    if not (is_global or writable_mounts(spec["TaskTemplate"].get("ContainerSpec", {}))):
+    if not (
+        "Global" in spec["Mode"] or writable_mounts(spec["TaskTemplate"].get("ContainerSpec", {}))
+    ):
         remedy += ", or add a node"
     if ports and fitting <= tasks:
         return (

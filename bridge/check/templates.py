@@ -5,18 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from functools import cache, partial
 
 from bridge.apply.damage import is_template_in_use
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.errors import Exit, SwarmError, VaultError
+from bridge.errors import Exit, VaultError
 from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.agent_templates import advice_for_vault_agent_template
 from bridge.model.content.payload import fields_used
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
-from bridge.observe.swarm.read import read_swarm_view
-from bridge.servers.swarm import Swarm
+from bridge.model.swarm.view import SwarmView
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
@@ -26,46 +24,40 @@ _PLACEHOLDER = re.compile(r"(?:\$\{?|%\(|\[\[-? *|<%=? *|(?<!\{)\{)\.?(?:Data\.(
 
 def check_templates_read_fields(desired: Desired) -> Iterator[Finding]:
     """Report the templates that read no field."""
-    for number, tree in enumerate(desired.trees):
-        yield from _check_that_fields_are_read(f"trees.{number}", tree.content)
-    for secret in desired.secrets:
-        yield from _check_that_fields_are_read(f"secrets.{secret.name}", secret.content)
+    contents = {f"trees.{number}": tree.content for number, tree in enumerate(desired.trees)}
+    contents |= {f"secrets.{secret.name}": secret.content for secret in desired.secrets}
+    for where, content in contents.items():
+        for key, rules in _templates(where, content):
+            if fields_used(rules) == frozenset():
+                advice = advice_for_vault_agent_template(rules.template or "")
+                advice = advice or "write a field as `{{ NAME }}`, unless that is intended"
+                message = (
+                    f"the template reads no field, so each version gives the same file: {advice}"
+                )
+                yield Finding(Level.WARNING, key, message)
 
 
 def check_templates_fit_credentials(
-    vault: Vault, swarm: Swarm, desired: Desired, now: float
+    vault: Vault, swarm: SwarmView | None, desired: Desired
 ) -> Iterator[Finding]:
     """Report the templates that break every credential of their source."""
-    read_swarm = cache(partial(read_swarm_view, swarm, desired.instance, now))
     for secret in desired.secrets:
         fault = None
         with suppress(VaultError):  # the check of the source reports that
             fault = kind_of(secret.source).template_fault(vault, secret.source, secret.content)
         if fault is None or secret.config_error:
             continue  # a missing field is reported with the secret's hold
-        is_in_use = False
-        with suppress(SwarmError):  # the check of the swarm reports that
-            generations = read_swarm().versions_of(desired.instance, secret.name)
-            is_in_use = is_template_in_use(secret.content, generations)
+        generations = swarm.versions_of(desired.instance, secret.name) if swarm else ()
 
         reason = Reason.TEMPLATE_FAILED
         where = f"secrets.{secret.name}.{'files' if secret.content.files else 'template'}"
-        if is_in_use:
+        if is_template_in_use(secret.content, generations):
             message = f"{fault}: correct the template, then run `vault-bridge rotate {secret.name}`"
             yield Finding(Level.WARNING, where, message)
         else:
             message = f"{reason}: {fault}: correct the template"
             cause = cause_key_for_refused_content(secret.name, reason)
             yield Finding(Level.ERROR, where, message, Exit.HELD, cause=cause)
-
-
-def _check_that_fields_are_read(where: str, content: Content) -> Iterator[Finding]:
-    for key, rules in _templates(where, content):
-        if fields_used(rules) == frozenset():
-            advice = advice_for_vault_agent_template(rules.template or "")
-            advice = advice or "write a field as `{{ NAME }}`, unless that is intended"
-            message = f"the template reads no field, so each version gives the same file: {advice}"
-            yield Finding(Level.WARNING, key, message)
 
 
 def check_for_unfilled_placeholders(

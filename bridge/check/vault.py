@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -71,10 +72,11 @@ def check_vault(
         vault.login()
         yield from _check_for_proxy_that_replaces_tokens(vault, desired)
     except VaultError as error:
-        finding = Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT)
-        if isinstance(error, VaultUnreachable) and not error.status:
-            finding = replace(finding, unreachable=urlsplit(address).hostname)
-        yield finding
+        is_silent = isinstance(error, VaultUnreachable) and not error.status
+        host = urlsplit(address).hostname if is_silent else None
+        yield Finding(
+            Level.ERROR, "vault", str(error), Exit.UNREACHABLE, cause=NO_VAULT, unreachable=host
+        )
         return None
     units = ReadUnits(desired.sources)
     view = read_vault_view(vault, units, now)
@@ -141,18 +143,13 @@ def _is_token_refused(vault: Vault, view: VaultView) -> bool:
     for document in view.paths.values():
         if not (isinstance(document, Unreadable) and document.reason == Reason.PERMISSION_DENIED):
             return False
-    try:
-        return not vault.may_lookup_self() and not _may_ask_for_capabilities(vault)
-    except VaultError:
-        return False  # reported by the check of the token
-
-
-def _may_ask_for_capabilities(vault: Vault) -> bool:
-    try:
-        vault.capabilities([LOOKUP_SELF.path])
-    except VaultRefused:
-        return False
-    return True
+    with suppress(VaultError):  # reported by the check of the token
+        if not vault.may_lookup_self():
+            try:
+                vault.capabilities([LOOKUP_SELF.path])
+            except VaultRefused:
+                return True
+    return False
 
 
 def _check_for_proxy_that_replaces_tokens(vault: Vault, desired: Desired) -> Iterator[Finding]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.check.bake import check_bake
+from bridge.check.service_settings import check_bake
 from bridge.model.swarm.health_check import seconds_until_any_health_check_fails
 from tests.support.builders import service_of
 from tests.support.rollout_rules import serial_rollout

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.check.service_settings import rollout_safety_advice
 from bridge.check.stacks import aliases_by_service, check_aliases
 from bridge.model.configuration.window import Window
 from bridge.model.reporting.findings import Level
@@ -13,7 +14,6 @@ from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
-from bridge.setup.advice import rollout_safety_advice
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
 
@@ -65,10 +65,11 @@ def test_windows_are_not_offered_as_the_whole_remedy_for_a_database_on_an_alias(
     assert aliases_by_service(desired, swarm) == {"pg": ["db"]}
     container = {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/data"}]}
     spec = {"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": container}}
-    assert "restarts it once more" in next(
-        rollout_safety_advice({"Spec": spec}, None, aliases=["db"])
+    assert (
+        "restarts it once more"
+        in next(rollout_safety_advice({"Spec": spec}, None, aliases=["db"]))[1]
     )
-    assert "once more" not in next(rollout_safety_advice({"Spec": spec}, None))
+    assert "once more" not in next(rollout_safety_advice({"Spec": spec}, None))[1]
 
     assert not list(check_aliases(desired, swarm))
     rollout = replace(desired.rollout, windows=(Window.read("Mon 00:00-01:00", "UTC"),))

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from bridge.setup.advice import advice_to_survive_wrong_value
+from bridge.check.service_settings import advice_to_survive_wrong_value
 
 DELAYED = {"Parallelism": 1, "Delay": 10 * 10**9}
 DATABASE = {"Config": {"Volumes": {"/data": {}}}}

@@ -1,0 +1,308 @@
+"""Checks how a service's own settings affect its rollouts. The bridge never changes them.
+
+If a spec has no value, the engine's defaults apply: ``stop-first``, and ``pause`` on failure.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from math import ceil, inf
+from typing import Any
+
+from bridge.model.configuration.desired import DEFAULT_BAKE, DesiredSecret, Rollout
+from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.reporting.findings import Finding, Level
+from bridge.model.swarm.health_check import seconds_until_health_check_fails
+from bridge.model.swarm.restart_risks import mounts_shared_with_next_task, writable_mounts
+from bridge.model.swarm.service import Service
+from bridge.model.swarm.spec import parallelism_of
+from bridge.model.text.times import duration_text
+from bridge.model.versions.source import InvalidatedBy
+from bridge.report.terminal.rows import abbreviated_list
+from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, settings_as_in_compose
+
+Json = Mapping[str, Any]
+
+_NANO = 1_000_000_000
+
+_LONGEST_WAIT_FOR_STOP = 60.0
+"""Seconds after which Swarm starts a new task although the old one has not stopped."""
+
+_DEFAULT_HEALTH_INTERVAL = 30.0
+
+_UPDATE_DELAY = 10
+"""Seconds between two tasks of an update in which the first can fail on a wrong value."""
+
+
+_WITHOUT_ROLLBACK = {
+    "pause": "while no bridge runs, a rollout that fails stays paused half-way. Set"
+    " `update_config: {failure_action: rollback}`, so that Swarm rolls it back",
+    "continue": "a rollout that fails may reach the last task before the bridge stops it. With"
+    " `update_config: {failure_action: rollback}` Swarm stops and rolls back by itself",
+}
+"""The warning for each ``failure_action`` but ``rollback``."""
+
+
+def rollout_safety_advice(
+    service: Json,
+    image: Json | None,
+    *,
+    was_image_inspected: bool = True,
+    tasks: int = 0,
+    timeout: float = inf,
+    aliases: Sequence[str] = (),
+    is_worker: bool = False,
+    has_room: bool = True,
+    on_host_network: bool = False,
+) -> Iterator[tuple[str, str]]:
+    """Yield the gist and the text of a warning for each setting that may interrupt a rollout.
+
+    Args:
+        service: As the engine lists it.
+        image: Its image, as the engine inspects it; None if this engine does not have it.
+        was_image_inspected: Whether the image was inspected at all. If not, it may have a health
+            check.
+        tasks: How many tasks it has, if it is a global service.
+        timeout: ``rollout.timeout`` in seconds.
+        aliases: The aliases that its stack's file may name for it.
+        is_worker: Whether its tasks exit with 0 by design.
+        has_room: Whether a node could take a further task while the present ones run.
+        on_host_network: Whether its tasks use their node's own network, and so its ports.
+    """
+    spec = service["Spec"]
+    update: Json = spec.get("UpdateConfig") or {}
+    start_first = update.get("Order") == "start-first"
+    tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    yield from _slow_stop_advice(container)
+    if is_worker:
+        return  # it is down between runs anyway, and Swarm's rollback would undo every update
+    parallelism = parallelism_of(update)
+    if tasks and not start_first and not 0 < parallelism < tasks:
+        downtime = _downtime_advice(
+            spec,
+            image,
+            tasks,
+            parallelism,
+            aliases,
+            has_room=has_room,
+            on_host_network=on_host_network,
+        )
+        yield "a rotation interrupts it", f"a rotation interrupts it, because {downtime}"
+    if check := health_check_of(container, image):
+        yield from _slow_health_check_advice(check, timeout)
+    elif was_image_inspected:
+        yield "it has no health check", _missing_health_check_message(image, start_first)
+    if message := _WITHOUT_ROLLBACK.get(update.get("FailureAction", "pause")):
+        yield "Swarm does not roll back a rollout that fails", message
+
+
+def advice_to_survive_wrong_value(
+    spec: Json, image: Json | None, tasks: int, *, has_room: bool
+) -> str | None:
+    """Return what a service lacks to keep a working task on a wrong value; None if nothing helps.
+
+    Without a delay, Swarm may replace the last old task before the first new one has failed.
+    """
+    update: Json = spec.get("UpdateConfig") or {}
+    may_grow = has_room and "Replicated" in spec["Mode"] and not _writable_data_paths(spec, image)
+    if not tasks or (tasks == 1 and not may_grow):
+        return None
+    keys = []
+    if not 0 < parallelism_of(update) < max(tasks, 2):
+        keys.append("parallelism: 1")
+    if update.get("Delay", 0) < _UPDATE_DELAY * _NANO:
+        keys.append(f"delay: {_UPDATE_DELAY}s")
+    fixes = ["`replicas: 2`"] if tasks == 1 else []
+    if keys:
+        fixes.append(f"`update_config: {{{', '.join(keys)}}}`")
+    if not fixes:
+        return None
+    return (
+        "a wrong value may leave it without a working task. Surviving one takes two replicas and a"
+        f" delay between their updates. Set {' and '.join(fixes)}"
+    )
+
+
+def _writable_data_paths(spec: Json, image: Json | None) -> list[str]:
+    volumes = ((image or {}).get("Config") or {}).get("Volumes") or ()
+    mounts = writable_mounts(spec["TaskTemplate"].get("ContainerSpec") or {})
+    return [mount["Target"] for mount in mounts] or sorted(volumes)
+
+
+def _downtime_advice(
+    spec: Json,
+    image: Json | None,
+    tasks: int,
+    parallelism: int,
+    aliases: Sequence[str],
+    *,
+    has_room: bool,
+    on_host_network: bool,
+) -> str:
+    """Return why no task runs for a while, with a remedy that cannot harm the service's data."""
+    if tasks > 1:
+        return (
+            f"with `parallelism: {parallelism}` all {tasks} tasks stop at once. Set"
+            " `update_config: {parallelism: 1}`"
+        )
+    why = "its one task stops before the next one starts"
+    if paths := _writable_data_paths(spec, image):
+        text = (
+            f"{why}. Keep it that way, since it can write to {', '.join(paths)}, and choose the"
+            " time with `rollout.windows`"
+        )
+        if aliases:
+            text += f". But {message_that_deploy_restarts_service_again(aliases)}"
+        return text
+    if not has_room:
+        return (
+            f"{why}, and its host-mode port or `max_replicas_per_node` leaves no node for a second"
+            " one. Choose the time with `rollout.windows`, or add a node and check again"
+        )
+    if on_host_network:
+        # Swarm does not know the ports of such a task, so it would start a second one beside it.
+        return (
+            f"{why}, and on the host's network two tasks of a node cannot listen on one port."
+            " Choose the time with `rollout.windows`, or, as a replicated service with a spare"
+            " node, give it `max_replicas_per_node: 1` and `update_config: {order: start-first}`"
+        )
+    replica = "a second replica or " if parallelism == 1 and "Replicated" in spec["Mode"] else ""
+    return f"{why}. Give it {replica}`update_config: {{order: start-first}}`"
+
+
+def message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
+    """Explain the restart that a deploy causes after a rotation, and how to choose its time."""
+    return (
+        f"if its stack's file names the alias {', '.join(aliases)}, the first deploy after a"
+        " rotation restarts it once more, also outside `rollout.windows`: deploy the stack within"
+        " the window as soon as the rotation is done, or give the service a stack of its own that"
+        " is deployed only then"
+    )
+
+
+def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
+    grace = container.get("StopGracePeriod", 0) / _NANO
+    paths = ", ".join(mount["Target"] for mount in mounts_shared_with_next_task(container))
+    if paths and grace >= _LONGEST_WAIT_FOR_STOP:
+        message = (
+            f"two tasks can write to {paths} at once: the old task may take {duration_text(grace)}"
+            " to stop, and Swarm waits only 60 s. If a database keeps its files there, that is a"
+            " risk of data loss: set `stop_grace_period: 50s` or less"
+        )
+        yield "a slow stop lets two tasks write to a volume at once", message
+
+
+def _slow_health_check_advice(check: Json, timeout: float) -> Iterator[tuple[str, str]]:
+    """Yield a warning if a sound task may become healthy only after its rollout has failed."""
+    interval = check.get("Interval", 0) / _NANO or _DEFAULT_HEALTH_INTERVAL
+    needed = check.get("StartPeriod", 0) / _NANO + interval
+    if needed >= timeout:
+        message = (
+            f"its health check may need {duration_text(needed)} (`start_period` and one"
+            f" `interval`), and `rollout.timeout` is {duration_text(timeout)}: a good version may"
+            " be set aside; raise `rollout.timeout`, or shorten those"
+        )
+        yield "its health check may need longer than `rollout.timeout`", message
+
+
+def _missing_health_check_message(image: Json | None, start_first: bool) -> str:
+    where = " in its spec (its image is not on this node)" if image is None else ""
+    stopped = (
+        "old task is stopped as soon as the" if start_first else "next task is stopped as soon as a"
+    )
+    return (
+        f"it has no health check{where}, so the {stopped} new process has started, ready or not."
+        " Give it a `healthcheck`"
+    )
+
+
+def health_check_of(container: Json, image: Json | None) -> Json | None:
+    """Return a task's health check: the spec's fields, and the image's for those that it omits."""
+    of_image = ((image or {}).get("Config") or {}).get("Healthcheck") or {}
+    of_spec = {key: value for key, value in (container.get("Healthcheck") or {}).items() if value}
+    check = {**of_image, **of_spec}
+    test = check.get("Test")
+    return check if test and test[0] != "NONE" else None
+
+
+def check_bake(
+    service: Service, raw: Json, image: Json | None, rollout: Rollout
+) -> Iterator[Finding]:
+    """Warn if a value that passes only the first probe would be confirmed.
+
+    Args:
+        raw: The service as the engine lists it.
+        image: Its image as the engine inspects it; None if that is not known.
+    """
+    container = raw["Spec"]["TaskTemplate"].get("ContainerSpec") or {}
+    check = health_check_of(container, image) or container.get("Healthcheck")
+    needed = seconds_until_health_check_fails({**container, "Healthcheck": check})
+    bake = max(rollout.bake_and_proof_seconds(service.may_be_unhealthy_after), service.monitor)
+    if service.runs_to_completion or needed <= bake:
+        return
+    if rollout.bake < DEFAULT_BAKE:
+        remedy = "raise `rollout.bake`"
+        if needed <= service.may_be_unhealthy_after:
+            remedy += " or remove it"
+    else:
+        remedy = "repeat the image's `interval`, `timeout` and `retries` in its `healthcheck`"
+    message = (
+        f"its health check may need {duration_text(ceil(needed))} to stop a task, and its bake"
+        f" takes {duration_text(bake)}: a value that passes only the first probe would be"
+        f" confirmed; {remedy}"
+    )
+    gist = "its bake ends before its health check can stop a task"
+    yield Finding(Level.WARNING, service.name, message, gist=gist)
+
+
+def check_for_redis_server(
+    service: Service, raw: Json, image: Json | None, secrets: tuple[DesiredSecret, ...]
+) -> Iterator[Finding]:
+    """Warn if a service looks like Redis, and takes a secret that may be its own password.
+
+    Args:
+        raw: The service as the engine lists it. A guard hides all that the guess rests on.
+        image: Its image as the engine inspects it; None if that is not known.
+    """
+    settings = settings_as_in_compose(raw["Spec"], image)
+    if service.runs_to_completion or not looks_like_redis(settings):
+        return
+    taken = [
+        secret.name
+        for secret in secrets
+        if _takes(service, secret) and secret.source.invalidation != InvalidatedBy.EXPIRY
+    ]
+    if taken:
+        yield Finding(Level.WARNING, service.name, redis_warning(taken), gist=REDIS_GIST)
+
+
+def _takes(service: Service, secret: DesiredSecret) -> bool:
+    """Return whether the service has the secret, or gets it with a rotation or with `adopt`."""
+    if any(mapping.service == service.name for mapping in secret.services):
+        return True
+    aliases = {name for _, name in secret.aliases}
+    names = (reference.secret_name for reference in service.references)
+    return any(name in aliases or match_hand_made_name(secret, name) for name in names)
+
+
+_PINNED = re.compile(r".+@.+|(sha256:)?[0-9a-f]{12,64}")
+"""A name with a digest, or an image's id."""
+
+
+def check_images_are_pinned(images: Mapping[str, str]) -> Iterator[Finding]:
+    """Yield one warning for all services whose image has only a tag.
+
+    Args:
+        images: The image's name by service; empty where a guard hides it.
+    """
+    names = sorted(name for name, image in images.items() if image and not _PINNED.fullmatch(image))
+    if names:
+        message = (
+            f"no digest pins the image of {', '.join(names)}. If its tag moves to another build,"
+            " the next rotation starts that build, and a rollback does not undo it. Deploy from a"
+            " registry with `--with-registry-auth --resolve-image always`, or never reuse a tag"
+        )
+        gist = f"no digest pins the image of {abbreviated_list(names)}"
+        yield Finding(Level.WARNING, "images", message, gist=gist)
