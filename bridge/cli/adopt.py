@@ -154,7 +154,7 @@ def _forecast_restarts(
     dry_run: bool,
 ) -> tuple[str, ...]:
     """Return the services that restart after an adoption, and warn if there may be more."""
-    from bridge.operate.adoption_forecast import forecast_adoption
+    from bridge.operate.adopt import forecast_adoption
 
     with open_loop(configuration, vault) as loop:
         world, _ = loop.plan()

@@ -99,8 +99,7 @@ def _print_script(
     action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
 ) -> None:
     from bridge.cli.proposed_mount import proposed_mount
-    from bridge.setup.database_scripts.options import ScriptOptions
-    from bridge.setup.database_scripts.script import database_script
+    from bridge.setup.database_scripts.script import ScriptOptions, database_script
 
     if given["kind"] == "postgres":
         given["kind"] = "postgresql"

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from bridge.sidecar.launcher import Launcher
 
 _EXPECTED = "expected.json"
+_HAPROXY = "haproxy:3.0"
 
 
 @command
@@ -91,8 +92,11 @@ def deploy(options: Options, /, **given: Any) -> None:
 def _review_and_prepare_deploy(
     options: Options, deployment: Deployment, folder: Path, arguments: Mapping[str, Any]
 ) -> None:
-    from bridge.sidecar.deployment import Deployment, write_secret_files
-    from bridge.sidecar.former_configs import ids_of_configs_created_by_deploy
+    from bridge.sidecar.deployment import (
+        Deployment,
+        ids_of_configs_created_by_deploy,
+        write_secret_files,
+    )
     from bridge.sidecar.launcher import MODE
     from bridge.sidecar.progress import ExpectedDeployment
 
@@ -101,7 +105,7 @@ def _review_and_prepare_deploy(
     published = os.environ.get("BRIDGE_PULLED", ""), deployment.deployed_image("bridge")
     images = {
         "bridge": deployment.engine.image_with_digest(launcher.image, published),
-        "status": arguments["proxy_image"] or deployment.haproxy_image(),
+        "status": arguments["proxy_image"] or deployment.deployed_image("status") or _HAPROXY,
     }
     write_secret_files(deployment.read_secrets())
     for line in _describe_changes(deployment, images):
@@ -157,7 +161,7 @@ def _exit_without_deploying(options: Options, code: Exit, message: str) -> NoRet
 def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iterator[str]:
     from bridge.runtime.text_files import decode
     from bridge.sidecar.deployment import GENERATED_MARKER
-    from bridge.sidecar.diffs import configuration_diff, text_diff
+    from bridge.sidecar.edits import configuration_diff, text_diff
 
     if deployment.stack.needs_conversion:
         name = deployment.launcher.stack_file.name
@@ -221,8 +225,8 @@ def _wait_and_finish_deploy(
     options: Options, launcher: Launcher, folder: Path, timeout: float
 ) -> None:
     from bridge.report.status.origin import leader_json
+    from bridge.sidecar.deployment import remove_unused_configs
     from bridge.sidecar.engine import open_engine
-    from bridge.sidecar.former_configs import remove_unused_configs
     from bridge.sidecar.progress import ExpectedDeployment, wait_for_deploy
 
     prepared = json.loads((folder / _EXPECTED).read_text())

@@ -147,7 +147,7 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
     from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
     from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
-    from bridge.setup.from_labels import chosen_instances, desired_from_labels
+    from bridge.setup.render import chosen_instances, desired_from_labels
 
     configuration = options.load(swarm_only=True)
     configured, docker = configuration.desired, configuration.settings.docker
@@ -170,7 +170,7 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
 def _drop_and_report_alias_keys(
     names: CurrentNames, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
 ) -> CurrentNames:
-    from bridge.setup.alias_keys import stack_keys_naming_aliases
+    from bridge.setup.render import stack_keys_naming_aliases
 
     aliases = stack_keys_naming_aliases(stack, keys, desired, view)
     names = names.without(aliases)

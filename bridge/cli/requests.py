@@ -105,8 +105,10 @@ def _command_callback(
         from bridge.operate.follow import (
             is_newest_credential_tested,
         )
-        from bridge.operate.fresh_read import ask_leader_to_read_vault
-        from bridge.operate.own_read import read_vault_via_leader_or_directly
+        from bridge.operate.fresh_read import (
+            ask_leader_to_read_vault,
+            read_vault_via_leader_or_directly,
+        )
         from bridge.operate.requests import Operator
         from bridge.runtime.clock import Clock
         from bridge.runtime.processes import this_account

@@ -1,4 +1,4 @@
-"""Compares hand-made Docker secrets with the versions in Vault.
+"""Compares hand-made Docker secrets with the versions in Vault, and forecasts their adoption.
 
 The engine shows a Docker secret's value only to tasks. The bridge does not need it: the engine
 reports whether a given value equals the stored one, see ``Swarm.holds``. Each version is read from
@@ -7,10 +7,12 @@ Vault once, and nothing is written.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 
+from bridge.decide.cycle import decide
 from bridge.decide.inputs.trees import expand_trees
+from bridge.decide.preview.forecast import forecast_changes
 from bridge.decide.versions.adoption import (
     adoptable_docker_secrets,
     adoption_conflict,
@@ -22,9 +24,12 @@ from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.flaws import flaw_warning, flaws_of
 from bridge.model.content.newlines import newline_variants, without_newline
 from bridge.model.content.payload import Concealed, render
+from bridge.model.cycle.changes import ChangeKind
+from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.stored.requests import AdoptionMatch
+from bridge.model.stored.requests import AdoptionMatch, OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
@@ -51,18 +56,6 @@ class MatchExceptForNewline:
 
     version: int
     docker_id: str | None
-
-
-@dataclass(slots=True)
-class _HandMadeSecretMatches:
-    """The fields ``equal``, ``same`` and ``near`` of ``HandMadeComparison``.
-
-    The keys are the ids of Docker secrets.
-    """
-
-    equal: dict[str, Identity] = field(default_factory=dict)
-    same: dict[str, DockerSecret] = field(default_factory=dict)
-    near: dict[str, MatchExceptForNewline] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -141,8 +134,10 @@ def compare_with_vault(
         VaultError, SwarmError: A server gives no usable answer.
     """
     if why_not_adoptable(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
-        return tuple(_comparison_for_alias(docker, view) for _, docker in aliases)
-    alias_names = [name for _, name in secret.aliases]
+        return tuple(
+            replace(_without_match(docker, secret, view), is_alias=True, only_alias=True)
+            for _, docker in aliases
+        )
     hand_made = adoptable_docker_secrets(
         secret, instance, view, patterns=patterns, owners=owners or {}
     )
@@ -153,76 +148,63 @@ def compare_with_vault(
     )
     if refusal:
         raise CannotAdopt(refusal)
-    current, versions = _current_and_readable_versions(servers[0], secret.source, now)
     mirrored = {
         version.identity: view.secret_by_id[version.id]
         for version in view.versions_of(instance, secret.name)
     }
     # Among equal Docker secrets, the one that most services use becomes the version.
-    order = sorted(
-        hand_made, key=lambda docker_secret: -len(view.services_by_secret.get(docker_secret.id, ()))
-    )
-    matches = _match_hand_made_secrets_to_versions(
-        secret, order, (current, versions), servers, mirrored
-    )
-    return tuple(
-        HandMadeComparison(
-            docker=docker_secret,
-            equal=matches.equal.get(docker_secret.id),
-            current=matches.equal.get(docker_secret.id) == current,
-            services=tuple(
-                sorted(s.name for s in view.services_by_secret.get(docker_secret.id, ()))
-            ),
-            same=matches.same.get(docker_secret.id),
-            near=matches.near.get(docker_secret.id),
-            is_alias=docker_secret.name in alias_names,
-        )
-        for docker_secret in hand_made
-    )
+    unmatched = sorted(hand_made, key=lambda each: -len(view.services_by_secret.get(each.id, ())))
+    results = {docker.id: _without_match(docker, secret, view) for docker in hand_made}
+    _match_versions(secret, unmatched, servers, mirrored, results, now)
+    return tuple(results.values())
 
 
-def _comparison_for_alias(docker: DockerSecret, view: SwarmView) -> HandMadeComparison:
+def _without_match(
+    docker: DockerSecret, secret: DesiredSecret, view: SwarmView
+) -> HandMadeComparison:
     services = tuple(sorted(s.name for s in view.services_by_secret.get(docker.id, ())))
+    is_alias = any(name == docker.name for _, name in secret.aliases)
     return HandMadeComparison(
-        docker=docker, equal=None, current=False, services=services, is_alias=True, only_alias=True
+        docker=docker, equal=None, current=False, services=services, is_alias=is_alias
     )
 
 
-def _match_hand_made_secrets_to_versions(
+def _match_versions(
     secret: DesiredSecret,
-    hand_made: Iterable[DockerSecret],
-    versions: tuple[Identity, Iterable[Identity]],
+    unmatched: list[DockerSecret],
     servers: tuple[Vault, Swarm],
     mirrored: Mapping[Identity, DockerSecret],
-) -> _HandMadeSecretMatches:
-    """Compare each hand-made Docker secret with each version.
+    results: dict[str, HandMadeComparison],
+    now: float,
+) -> None:
+    """Compare each hand-made Docker secret with each version, and update its result.
 
     Args:
-        versions: Vault's current version, and all that can be read, newest first.
         mirrored: The Docker secrets of the versions that have one already.
+        results: By the ids of the hand-made Docker secrets.
 
     Raises:
         CannotAdopt: None of them has Vault's current version.
     """
-    (vault, swarm), (current, readable), unmatched = servers, versions, list(hand_made)
-    matches = _HandMadeSecretMatches()
+    vault, swarm = servers
+    current, readable = _current_and_readable_versions(vault, secret.source, now)
     for identity in readable:
-        mirrored_secret = mirrored.get(identity)
-        data, warning = _render_version(
-            vault, secret, identity, needed=identity == current and not mirrored_secret
-        )
+        match = mirrored.get(identity)
+        is_needed = identity == current and not match
+        data, warning = _render_version(vault, secret, identity, needed=is_needed)
         if data is None:
             continue
-        if mirrored_secret:
-            data = _bytes_of_mirrored_version(swarm, mirrored_secret, data)
-        match = mirrored_secret or _first_secret_with_value(swarm, secret, unmatched, data)
-        if match is None and identity == current:
-            raise _mismatch_error(swarm, secret, unmatched, current, data, warning)
-        if match and not mirrored_secret:
-            matches.equal[match.id] = identity
+        if match:
+            data = _bytes_of_mirrored_version(swarm, match, data)
+        elif match := _first_secret_with_value(swarm, secret, unmatched, data):
+            results[match.id] = replace(
+                results[match.id], equal=identity, current=identity == current
+            )
             unmatched.remove(match)
-        _record_secrets_with_same_value(swarm, unmatched, identity, match, data, matches)
-    return matches
+        elif is_needed:
+            raise _mismatch_error(swarm, secret, unmatched, current, data, warning)
+        for other in unmatched:
+            results[other.id] = _with_further_match(swarm, results[other.id], identity, match, data)
 
 
 def _bytes_of_mirrored_version(swarm: Swarm, mirrored: DockerSecret, data: Concealed) -> Concealed:
@@ -233,24 +215,26 @@ def _bytes_of_mirrored_version(swarm: Swarm, mirrored: DockerSecret, data: Conce
     return next((form for form in forms if swarm.holds(mirrored.id, mirrored.name, form)), data)
 
 
-def _record_secrets_with_same_value(
+def _with_further_match(
     swarm: Swarm,
-    unmatched: Iterable[DockerSecret],
+    result: HandMadeComparison,
     identity: Identity,
     match: DockerSecret | None,
     data: Concealed,
-    matches: _HandMadeSecretMatches,
-) -> None:
-    """Record the further Docker secrets that have the value of a version."""
-    variants = newline_variants(data)
-    for other in unmatched:
-        if other.id in matches.same:
-            continue
-        if match and swarm.holds(other.id, other.name, data):
-            matches.same[other.id] = match
-        elif any(swarm.holds(other.id, other.name, variant) for variant in variants):
-            near = MatchExceptForNewline(identity.version, match.id if match else None)
-            matches.near.setdefault(other.id, near)
+) -> HandMadeComparison:
+    """Note if a Docker secret has a version's value too, or has it but for a trailing newline."""
+    other = result.docker
+    if result.same:
+        return result
+    if match and swarm.holds(other.id, other.name, data):
+        return replace(result, same=match)
+    if not result.near and any(
+        swarm.holds(other.id, other.name, v) for v in newline_variants(data)
+    ):
+        return replace(
+            result, near=MatchExceptForNewline(identity.version, match.id if match else None)
+        )
+    return result
 
 
 def _current_and_readable_versions(
@@ -331,4 +315,42 @@ def _mismatch_error(
     return CannotAdopt(
         f"{version_text} is none of {names}{cause}",
         hint="write the value that services use now to Vault, and repeat this",
+    )
+
+
+_LEAVE_SERVICES_ALONE = frozenset((Reason.HAND_MADE_IN_USE, Reason.SET_ASIDE, Reason.UNMAPPED))
+"""The holds that keep a service on what it has, and put off no update."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class AdoptionForecast:
+    """The restarts that a bridge with this configuration makes after an adoption.
+
+    Attributes:
+        restarts: The names of the services, sorted.
+        holds: The reasons of holds behind which further restarts may wait, such as a path that
+            cannot be read yet.
+    """
+
+    restarts: tuple[str, ...]
+    holds: tuple[Reason, ...]
+
+
+def forecast_adoption(
+    desired: Desired, world: World, requests: Mapping[str, OperatorRequest], now: float
+) -> AdoptionForecast:
+    """Return what follows if ``requests`` are written; they are given by the secret's name."""
+    # The write creates the state config. If that was lost, all secrets stay held.
+    has_state = not world.swarm.has_lost_state_config(desired.instance)
+    swarm = replace(
+        world.swarm,
+        operator_requests={**world.swarm.operator_requests, **requests},
+        has_state=has_state,
+    )
+    world, memory = replace(world, swarm=swarm), Memory()
+    forecast = forecast_changes(desired, world, decide(desired, world, memory, now), memory, now)
+    updated = (swarm.service_by_id[c.id] for c in forecast.changes if c.kind == ChangeKind.ROLL)
+    return AdoptionForecast(
+        restarts=tuple(sorted({service.name for service in updated if service.desired_tasks})),
+        holds=tuple(sorted({hold.reason for hold in forecast.holds} - _LEAVE_SERVICES_ALONE)),
     )

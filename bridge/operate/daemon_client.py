@@ -8,18 +8,21 @@ command itself reads the paths that the bridge does not watch, such as those of 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from bridge import __version__
+from bridge.config import Configuration
 from bridge.decide.credentials.lifetimes import former_roles_to_read
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.health.endpoint import query_vault_snapshot
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.snapshot import (
     Snapshot,
@@ -29,22 +32,14 @@ from bridge.model.cycle.snapshot import (
     write_vault_view,
 )
 from bridge.model.cycle.world import World
+from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import read_source, source_label
+from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.cache import means_vault_unavailable
 from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
 from bridge.servers.swarm import Swarm
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from bridge.config import Configuration
-    from bridge.model.configuration.settings import VaultSettings
-    from bridge.model.cycle.memory import Memory
-    from bridge.model.swarm.view import SwarmView
-    from bridge.model.vault.view import VaultView
-    from bridge.model.versions.source import Source
 
 VAULT_TIME_BUDGET = 2.0
 """Seconds that a command may spend on Vault requests unless an option asks for more."""
@@ -79,7 +74,7 @@ def snapshot_for_command(
     }
 
 
-VaultPathReader = Callable[[Sequence["Source"]], VaultView]
+VaultPathReader = Callable[[Sequence[Source]], VaultView]
 """Reads some paths from Vault."""
 
 
@@ -229,5 +224,4 @@ def _with_missing_sources_from_vault(
 
 def _snapshot_compatibility_fields(settings: VaultSettings) -> dict[str, str]:
     """Return the fields that must be equal on both sides for a snapshot to be usable."""
-    namespace = settings.namespace
-    return {"version": __version__, "address": settings.address, "namespace": namespace}
+    return {"version": __version__, "address": settings.address, "namespace": settings.namespace}

@@ -41,7 +41,6 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.wait_until import WaitUntil
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.refusal import RequestRefused
-from bridge.operate.requests import SYNC_WILL_DO_IT
 from bridge.runtime.clock import Clock
 from bridge.servers.swarm import Swarm
 
@@ -251,7 +250,7 @@ class _CommandWaitState:
         self._led_at = self._led_at if unreadable is None else now
         if now - self._led_at > LEADER_LEASE_TTL:  # until then another bridge may take over
             message = f"no bridge is running, and {self._name or 'this'} waits for {waiting.text}"
-            raise RequestTimedOut(message, hint=SYNC_WILL_DO_IT)
+            raise RequestTimedOut(message, hint="`vault-bridge sync` carries it out")
         error = (unreadable or {}).get(self._name)
         is_rotation = request is not None and request.do == RequestCommand.ROTATE
         if is_rotation and error and error.reason == Reason.SHARED_USER:

@@ -9,24 +9,44 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
+from functools import partial
 
+from bridge.apply.contents import has_content
+from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
-from bridge.errors import LoginRefused, SwarmError, VaultError, VaultUnreachable
+from bridge.decide.inputs.inferred import resolve_without_vault
+from bridge.decide.versions.content_age import MAX_EARLIER_READS
+from bridge.decide.versions.late_writes import unmirrored_vault_versions
+from bridge.errors import (
+    BridgeError,
+    ContentRefused,
+    LoginRefused,
+    SwarmError,
+    VaultError,
+    VaultRefused,
+    VaultUnreachable,
+)
 from bridge.leader.lease import read_lease_holder
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.content.payload import render_files
 from bridge.model.cycle.world import World
+from bridge.model.stored.leased import split_content_and_lease
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.state_size import StateConfigFull, shortened
 from bridge.model.stored.vault_reads import READ, VaultRead, VaultReadAnswer
+from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.names import state_config_name
-from bridge.model.versions.source import Source
-from bridge.operate.unchanged_writes import mark_if_writes_repeat_current_value
+from bridge.model.versions.source import Identity, Source
+from bridge.observe.swarm.read import read_swarm_view
+from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.sources.kinds import kind_of
 
 TIMEOUT = 15.0
 """Seconds that a command waits for the leader. An incident must not wait for one that is stuck."""
@@ -101,9 +121,8 @@ def answer_requests_to_read_vault(
         if question.answer is None:
             answer = read_vault_paths_of_secrets(desired, question.secrets, read_unless_hung, clock)
             if vault:
-                servers = vault, swarm
                 answer = mark_if_writes_repeat_current_value(
-                    answer, question.secrets, desired, world.swarm, servers
+                    answer, question.secrets, desired, world.swarm, vault, swarm
                 )
             put = {label: replace(question, answer=answer).write()}
         elif clock() > parse_seconds(question.at) + ABANDONED_AFTER_SECONDS:
@@ -141,3 +160,66 @@ def read_vault_paths_of_secrets(
             if isinstance(error, VaultUnreachable | LoginRefused) and error.everywhere:
                 break
     return VaultReadAnswer(documents, message, began)
+
+
+def mark_if_writes_repeat_current_value(
+    fresh: VaultReadAnswer,
+    names: Sequence[str],
+    desired: Desired,
+    view: SwarmView,
+    vault: Vault,
+    swarm: Swarm,
+) -> VaultReadAnswer:
+    """Return a read with ``is_unchanged``, if it is for one secret.
+
+    After a wrong value and a patch of another field, `rollback` must go back before both.
+    """
+    secret = next((each for each in desired.secrets if [each.name] == list(names)), None)
+    if secret is None:
+        return fresh
+    own = view.versions_of(desired.instance, secret.name)
+    versions = [version for version in own if version.identity.source == secret.source]
+    writes = unmirrored_vault_versions(fresh.documents.get(secret.source), versions)
+    current = next((version for version in versions if not version.is_quarantined_for_all), None)
+    if current is None or not 0 < len(writes) <= MAX_EARLIER_READS:
+        return fresh
+    try:
+        is_unchanged = all(
+            _write_has_same_bytes_as_version(write, current, secret, vault, swarm)
+            for write in writes
+        )
+    except (ContentRefused, VaultRefused):
+        return fresh  # a write that does not fit, or was deleted, is the mistake
+    except (VaultError, SwarmError):
+        return VaultReadAnswer(error="its latest write could not be compared", began=fresh.began)
+    return replace(fresh, is_unchanged=is_unchanged)
+
+
+def _write_has_same_bytes_as_version(
+    write: Identity, version: SecretVersion, secret: DesiredSecret, vault: Vault, swarm: Swarm
+) -> bool:
+    stored = kind_of(write.source).read_version(vault, write)
+    fields, _ = split_content_and_lease(stored or {}, secret.content.lease)
+    return has_content(swarm, version.available_files, render_files(fields, secret.content))
+
+
+def read_vault_via_leader_or_directly(
+    swarm: Swarm, configuration: Configuration, clock: Callable[[], float], secrets: Sequence[str]
+) -> VaultReadAnswer:
+    """Have the leader read some paths; without one, try the configuration's own login.
+
+    That is for `rollback` while no bridge runs, as between two runs of `sync`.
+    """
+    instance = configuration.desired.instance
+    holder = read_lease_holder(swarm, instance)
+    if holder and holder.leads(clock()):
+        return ask_leader_to_read_vault(swarm, instance, clock, secrets)
+    view = read_swarm_view(swarm, instance, clock())
+    desired = resolve_without_vault(configuration.desired, view)
+    # This host may lack the bridge's credential, and the command must work without it.
+    with suppress(BridgeError), closing(Vault(configuration.settings.vault)) as vault:
+        fresh = read_vault_paths_of_secrets(
+            desired, secrets, partial(read_kv_version_metadata, vault), clock
+        )
+        return mark_if_writes_repeat_current_value(fresh, secrets, desired, view, vault, swarm)
+    return VaultReadAnswer(error="no bridge is running")

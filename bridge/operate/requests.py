@@ -84,7 +84,6 @@ _NO_BRIDGE = (
     "No bridge is running. Start one, for example with `vault-bridge deploy`, and it carries this"
     " out. To do without one, run `vault-bridge sync`."
 )
-SYNC_WILL_DO_IT = "`vault-bridge sync` carries it out"
 
 _LOST_AUDIT_HEAD = {AUDIT: AuditHead(lost=True).write()}
 """Keeps the next leader from taking a recreated state config for that of a new installation."""
@@ -192,12 +191,7 @@ class Operator:
         effect = resume_effect(name, request, by_secret, view, spelling=self._spelling)
         resumed_by = Pause(request.at, request.why, self._by).write()
         put = {resumed_label(n): resumed_by for n in effect.pauses}
-        put |= {
-            f"{REQUEST_PREFIX}{n}": merge_with_pending(
-                request, view.operator_requests.get(n)
-            ).write()
-            for n in effect.released
-        }
+        put |= _request_labels(dict.fromkeys(effect.released, request), view)
         if view.has_lost_state_config(self._desired.instance):
             put |= _LOST_AUDIT_HEAD
         self._write_state_labels(
@@ -365,12 +359,7 @@ class Operator:
             lines.append(message)
             lines += command_warnings(each, request, versions, view, spelling=self._spelling)
         # One write, so that no cycle sees only some of them.
-        put = {
-            f"{REQUEST_PREFIX}{n}": merge_with_pending(
-                request, view.operator_requests.get(n)
-            ).write()
-            for n in by_secret
-        }
+        put = _request_labels(dict.fromkeys(by_secret, request), view)
         return self._format_reply(
             *lines, *self._write_labels_and_pause_all_if_state_lost(view, put)
         )
@@ -387,9 +376,7 @@ class Operator:
         """
         view = self._read_swarm()
         versions = self._versions_of_secret(view, name)
-        secret = next(
-            (secret for secret in self._desired_secrets(view) if secret.name == name), None
-        )
+        secret = self._secret_named(name, view)
         _require_rotatable(name, secret, revoke=at_once or first)
         pause = pause_of(view.pauses, name)
         if first and pause:
@@ -434,9 +421,7 @@ class Operator:
         """
         view = self._read_swarm()
         versions = self._versions_of_secret(view, name)
-        secret = next(
-            (secret for secret in self._desired_secrets(view) if secret.name == name), None
-        )
+        secret = self._secret_named(name, view)
         if secret is None:
             raise RequestRefused(f"{name} is not in the configuration")
         refusal = why_resync_is_impossible(secret)
@@ -535,7 +520,7 @@ class Operator:
         It does only if it can mean nothing else. So an operator who answers `ContentDamaged` or
         `NeedsApproval` seals no Vault by that.
         """
-        secret = next((s for s in self._desired_secrets(view) if s.name == name), None)
+        secret = self._secret_named(name, view)
         if secret is None:
             return [], False
         versions = self._versions_of_secret(view, name)
@@ -660,7 +645,7 @@ class Operator:
         view = self._read_swarm()
         request = self._build_request(RequestCommand.FORGET, why)
         afterwards = replace(view, operator_requests={**view.operator_requests, name: request})
-        if any(secret.name == name for secret in self._desired_secrets(afterwards)):
+        if self._secret_named(name, afterwards):
             raise RequestRefused(
                 f"services ask for {name} or refer to it: take it out of them first"
             )
@@ -736,6 +721,9 @@ class Operator:
         """Return the configured secrets, and those of trees that are mirrored and used."""
         return resolve_without_vault(self._desired, view).secrets
 
+    def _secret_named(self, name: str, view: SwarmView) -> DesiredSecret | None:
+        return next((s for s in self._desired_secrets(view) if s.name == name), None)
+
     def _versions_of_secret(self, view: SwarmView, name: str) -> list[SecretVersion]:
         """Return the mirrored versions of a secret, newest first. Raises ``NoSuchSecret``."""
         secrets = self._desired_secrets(view)
@@ -771,14 +759,13 @@ class Operator:
 
         It is one write, so that no cycle sees only some of them.
         """
-        put: dict[str, str] = {}
         effects: list[str] = []
         for name, request in requests.items():
-            merged = merge_with_pending(request, view.operator_requests.get(name))
-            put[f"{REQUEST_PREFIX}{name}"] = merged.write()
             versions = self._versions_of_secret(view, name)
             effects += command_warnings(name, request, versions, view, spelling=self._spelling)
-        warnings = self._write_labels_and_pause_all_if_state_lost(view, put)
+        warnings = self._write_labels_and_pause_all_if_state_lost(
+            view, _request_labels(requests, view)
+        )
         return self._format_reply(message, *effects, *warnings)
 
     def _write_labels_and_pause_all_if_state_lost(
@@ -801,14 +788,23 @@ class Operator:
         """Join the lines to print, adding a note if no bridge is running."""
         holder = read_lease_holder(self._swarm, self._desired.instance)
         has_leader = holder is not None and holder.leads(self._clock())
-        warning = () if has_leader else (_NO_BRIDGE,)
-        return "\n".join((*lines, *warning))
+        return "\n".join(lines if has_leader else (*lines, _NO_BRIDGE))
 
     def _write_state_labels(self, put: dict[str, str], drop: list[str] | None = None) -> None:
         write_state_config_labels(
             self._swarm, self._desired.instance, put, dict.fromkeys(drop or [])
         )
         self.has_requested |= any(label.startswith(REQUEST_PREFIX) for label in put)
+
+
+def _request_labels(requests: Mapping[str, OperatorRequest], view: SwarmView) -> dict[str, str]:
+    """Return the label for each secret's request, merged with its pending one."""
+    return {
+        f"{REQUEST_PREFIX}{name}": merge_with_pending(
+            request, view.operator_requests.get(name)
+        ).write()
+        for name, request in requests.items()
+    }
 
 
 def _kv_path(versions: Sequence[SecretVersion]) -> Source | None:

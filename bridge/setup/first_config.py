@@ -9,6 +9,7 @@ from dataclasses import field as made_by
 
 from bridge.encode.yaml import inline
 from bridge.model.configuration.auth import METHODS
+from bridge.model.configuration.settings import is_loopback
 from bridge.model.versions.names import is_valid_alias
 
 MOUNTED_SECRETS_FOLDER = "/run/secrets"
@@ -35,14 +36,12 @@ class InitialSecret:
         vault_path: Its path in KV, or the role of the database engine.
         field: The field of the path; empty for all of them as JSON.
         services: The services that get it.
-        files: Known fields of the file in some of them, as the configuration writes them.
     """
 
     name: str
     vault_path: str
     field: str = ""
     services: tuple[str, ...] = ()
-    files: Mapping[str, Mapping[str, str]] = made_by(default_factory=dict)
 
     @classmethod
     def read(cls, text: str) -> InitialSecret:
@@ -227,8 +226,7 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
         yield f"    kv: {{{source}}}"
         if not secret.field:
             yield "    format: json            # all fields as one JSON object; or dotenv"
-        yield from _alias_lines(secret, answers)
-        yield from _service_lines(secret)
+        yield from _alias_and_service_lines(secret, answers)
     for secret in answers.databases:
         source = (
             f"mount: {yaml_scalar(answers.database_mount)}, role: {yaml_scalar(secret.vault_path)}"
@@ -237,23 +235,29 @@ def _secret_lines(answers: Answers) -> Iterator[str]:
         yield f"    database: {{{source}}}   # each rotation creates a new database user"
         yield "    # lease: {rotate_before: 33%, grace: 30s}"
         yield '    format: json            # {"password": ..., "username": ...}; or a template'
-        yield from _alias_lines(secret, answers)
-        yield from _service_lines(secret)
+        yield from _alias_and_service_lines(secret, answers)
 
 
-def _alias_lines(secret: InitialSecret, answers: Answers) -> Iterator[str]:
+def _alias_and_service_lines(secret: InitialSecret, answers: Answers) -> Iterator[str]:
     # Not in `defaults`: that would reach the bridge's own credential, once somebody adds it.
     if answers.has_alias(secret):
         yield "    alias: true             # keep a Docker secret NAME up to date, for stack files"
-
-
-def _service_lines(secret: InitialSecret) -> Iterator[str]:
     if not secret.services:
         yield "    services: {}            # unlisted services that use it are updated too"
         return
     yield "    services:               # {} keeps the service's target, uid, gid and mode; a new"
     yield '                            # file gets {target: NAME, uid: "0", gid: "0", mode: "0444"}'
     for service in secret.services:
-        fields = secret.files.get(service, {}).items()
-        written = ", ".join(f"{key}: {yaml_scalar(text)}" for key, text in fields)
-        yield f"      {yaml_scalar(service)}: {{{written}}}"
+        yield f"      {yaml_scalar(service)}: {{}}"
+
+
+LOOPBACK_ADVICE = (
+    "in a container this is the container itself. Use an address of the machine; `vault server"
+    " -dev` listens there only with `-dev-listen-address=ADDRESS:8200`. If Vault is a service of"
+    " the swarm, use its name, and `init --network`"
+)
+
+
+def reaches_only_own_container(host: str) -> bool:
+    """Return whether a task that connects to a host reaches only itself."""
+    return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound

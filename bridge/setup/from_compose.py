@@ -88,22 +88,19 @@ def convert(
         _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
     else:
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
-    result.notes += _redis_warnings(stack, used)
-    result.notes += _worker_warnings(stack, used)
+    result.notes += _warnings_about_services(stack, used)
     return result
 
 
-def _redis_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
+def _warnings_about_services(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
+    """Yield a warning for each Redis server and each worker that takes a converted secret."""
     for service, locate in stack.redis_servers.items():
         references = stack.services[service]
         if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
             yield locate(redis_warning(keys))
-
-
-def _worker_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
-    for key, locate in stack.workers.items():
-        if any(entry.key in converted for entry in stack.services[key]):
-            steps = format_steps(steps_to_declare_kind(_service_name(stack, key)))
+    for service, locate in stack.workers.items():
+        if any(entry.key in converted for entry in stack.services[service]):
+            steps = format_steps(steps_to_declare_kind(_service_name(stack, service)))
             yield locate(
                 "it may be a worker, whose tasks exit with 0. A worker confirms no version without"
                 f" a `kind`. To do: {steps}"

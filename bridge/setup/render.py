@@ -15,21 +15,16 @@ from dataclasses import dataclass, replace
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
+from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import docker_base_name_of_file
-from bridge.setup.alias_keys import secret_names_by_alias
 from bridge.setup.stack_file import Stack
 
 OWN_COMPOSE_VERSION = "3.9"
 """The value of ``version`` in the bridge's own stack: only files with the same value are merged."""
-
-
-class AmbiguousVariable(BridgeError):
-    """The names of two secrets result in the same variable."""
-
-    exit_code = Exit.USAGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +150,7 @@ def version_variables(names: CurrentNames) -> str:
     comment names such secrets.
 
     Raises:
-        AmbiguousVariable: Two names differ only in characters that a variable's name cannot
+        AmbiguousKey: Two names differ only in characters that a variable's name cannot
             contain.
     """
     owners: dict[str, str] = {}
@@ -164,7 +159,7 @@ def version_variables(names: CurrentNames) -> str:
         variable = re.sub(r"\W", "_", f"{name}_VERSION").upper()
         variable = f"_{variable}" if variable[0].isdigit() else variable
         if owners.setdefault(variable, name) != name:
-            raise AmbiguousVariable(
+            raise AmbiguousKey(
                 f"{owners[variable]} and {name} would both be ${variable}",
                 hint="use the override file, which `vault-bridge render` prints",
             )
@@ -180,7 +175,7 @@ _VERSION = re.compile(r"_v\d+(_[a-z2-7]{4})?\Z")
 
 
 class AmbiguousKey(BridgeError):
-    """It is not certain which secret a key of a stack stands for."""
+    """It is not certain which secret a key of a stack, or a variable, stands for."""
 
     exit_code = Exit.USAGE
 
@@ -323,3 +318,107 @@ def _secrets_used_by_stacks(desired: Desired, swarm: SwarmView) -> Iterator[tupl
                     service.stack,
                     docker_base_name_of_file(secret_by_id[reference.secret_id], reference.file),
                 )
+
+
+def secret_names_by_alias(desired: Desired, swarm: SwarmView) -> dict[str, str]:
+    """Return the secret's name, or ``<secret>_<file>``, by each configured or existing alias."""
+    names = {}
+    for secret in desired.secrets:
+        for alias in swarm.aliases_of(desired.instance, secret.name):
+            names[alias.name] = docker_base_name_of_file(secret.name, alias.file)
+        for file, name in secret.aliases:
+            names[name] = docker_base_name_of_file(secret.name, file)
+    return names
+
+
+def stack_keys_naming_aliases(
+    stack: Stack, keys: Mapping[str, str], desired: Desired, swarm: SwarmView
+) -> list[str]:
+    """Return the keys that name a usable alias; without the stack's files, those that may.
+
+    `render` leaves them alone. An override would restart their services, and give them a version
+    ahead of its rollout.
+
+    Args:
+        keys: The secret's name for each key.
+    """
+    aliases = secret_names_by_alias(desired, swarm)
+    usable = {
+        name: secret_name
+        for name, secret_name in aliases.items()
+        if _may_deploy_use_alias(name, desired.instance, swarm)
+    }
+    if not stack.services:
+        likely = {*usable, *usable.values()}
+        return [key for key in keys if key in likely]
+    used = stack.used_secrets().items()
+    return [key for key, secret in used if secret.external and secret.name in usable]
+
+
+def _may_deploy_use_alias(name: str, instance: str, swarm: SwarmView) -> bool:
+    """Return whether a deploy may use the Docker secret of this name, without an override."""
+    holder = swarm.secret_by_lower_name.get(name.lower())
+    if holder is None:
+        return True  # the bridge is about to create it
+    if holder.labels.get(INSTANCE) != instance:
+        return False  # it was not adopted, so it keeps its hand-made value for ever
+    alias = swarm.alias_by_id.get(holder.id)
+    version_id = alias.version_id if alias else holder.id
+    version = swarm.version_by_id.get(version_id or "")
+    return version is None or withholding_cause(version, HandoutPurpose.DEPLOY) is None
+
+
+_ANY_CONTENT = Content(format=Format.RAW)
+
+
+class NothingMirrored(BridgeError):
+    """The swarm has no Docker secret of the intended instance, so it may be the wrong swarm."""
+
+    exit_code = Exit.HELD
+
+
+def chosen_instances(requested: str, swarm: SwarmView, host: str) -> list[str]:
+    """Return the requested instance, or if that is empty all that have Docker secrets.
+
+    Raises:
+        NothingMirrored: There is none. An empty override would let the deploy go on unchanged.
+    """
+    label_sets = (secret.labels for secret in swarm.secrets)
+    present = sorted(
+        {labels[INSTANCE] for labels in label_sets if INSTANCE in labels and SECRET in labels}
+    )
+    if not present:
+        raise NothingMirrored(
+            f"the swarm at {host} has no readable Docker secret of a bridge",
+            hint="point $DOCKER_HOST to the bridge's swarm, or start the bridge first",
+        )
+    if requested and requested not in present:
+        raise NothingMirrored(
+            f"the swarm at {host} has no Docker secret of the instance {requested}",
+            hint=f"it has those of {', '.join(present)}",
+        )
+    return [requested] if requested else present
+
+
+def desired_from_labels(instance: str, swarm: SwarmView) -> Desired:
+    """Return an instance's secrets with only their sources and files, which suffice for names."""
+    names = sorted({version.secret for version in swarm.versions if version.instance == instance})
+    secrets = (
+        _desired_secret_from_versions(swarm.versions_of(instance, name), swarm) for name in names
+    )
+    return Desired(instance=instance, secrets=tuple(secrets))
+
+
+def _desired_secret_from_versions(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> DesiredSecret:
+    # After a change of source, the labels do not show which one is configured. Services are moved
+    # to the configured source, so the one in use counts.
+    in_use = [version for version in versions if version.id in swarm.services_by_secret]
+    source = max(in_use or versions, key=lambda version: version.managed_since).identity.source
+    newest = next(version for version in versions if version.identity.source == source)
+    content = _ANY_CONTENT
+    if newest.file:
+        files = tuple((file, _ANY_CONTENT) for file in newest.files)
+        content = Content(format=Format.FILES, files=files)
+    return DesiredSecret(name=newest.secret, source=source, content=content)

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from bridge.config.include import read_with_includes
 from bridge.config.yaml_file import parse_yaml_text
+from bridge.encode import shell
 from bridge.errors import Exit
 from bridge.model.reporting.findings import Finding, Level
 from bridge.runtime.text_files import decode
-from bridge.setup.first_config import HTTP_CONFIG_LINE
-from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
-from bridge.sidecar.confinement import EngineSecurityOptions
+from bridge.setup.first_config import HTTP_CONFIG_LINE, LOOPBACK_ADVICE, reaches_only_own_container
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, Deployment
-from bridge.sidecar.engine import container_of
+from bridge.sidecar.engine import Json, container_of
 from bridge.sidecar.stand_in import network_stand_in_service_name
 
 _USER = 65532
@@ -155,3 +155,48 @@ def _instance_conflicts_with_running_bridges(deployment: Deployment) -> Iterator
         )
         if (former := str(former or "default")) != instance:
             yield "instance", f"it was {former}: no bridge would renew that instance's leases"
+
+
+PAGE = "docs/how-to/run-on-other-hosts.md"
+
+
+@dataclass(frozen=True, slots=True)
+class EngineSecurityOptions:
+    """The limits that an engine puts on every task: `userns-remap` and SELinux.
+
+    `docker stack deploy` can exempt a service from neither, so only the machine's owner can help.
+
+    Attributes:
+        root: The machine's user and group ids of a container's root.
+    """
+
+    root: tuple[int, int] = (0, 0)
+    selinux: bool = False
+
+    @classmethod
+    def of(cls, info: Json) -> EngineSecurityOptions:
+        """Read an engine's ``/info``."""
+        names = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
+        selinux = "name=selinux" in names
+        # The engine keeps the data of each mapping in a folder named UID.GID.
+        ids = re.search(r"/(\d+)\.(\d+)$", info.get("DockerRootDir", ""))
+        if "name=userns" in names and ids:
+            return cls((int(ids[1]), int(ids[2])), selinux)
+        return cls(selinux=selinux)
+
+    @property
+    def uses_userns_remap(self) -> bool:
+        """Whether the engine runs with `userns-remap`."""
+        return self.root != (0, 0)
+
+    def socket_denied_message(self, socket: str) -> str:
+        """Return the message for a proxy that may not open a socket: each cause and its remedy."""
+        causes = []
+        if self.uses_userns_remap:
+            command = shell("chown", str(self.root[0]), socket)
+            causes.append(f"with userns-remap it is not root, so run `{command}` on each manager")
+        if self.selinux:
+            causes.append("SELinux denies that to containers, unless a policy module allows it")
+        return (
+            f"it may not open {socket}: {'; '.join(causes)}. Or run the bridge with systemd: {PAGE}"
+        )

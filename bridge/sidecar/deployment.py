@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Mapping
 from functools import cached_property
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
@@ -30,7 +32,6 @@ CONFIG_PATH_IN_TASK = "/etc/vault-bridge/bridge.yaml"
 IMAGE_ID = "vault-bridge-image-id"
 """Container label with the image's id, so that a rebuild under the same tag replaces tasks."""
 
-_HAPROXY = "haproxy:3.0"
 
 GENERATED_MARKER = "change nothing by hand"
 """Marks the rules of the service ``status`` as generated, so that a deploy updates them."""
@@ -155,10 +156,6 @@ class Deployment:
         service = self.services.get(f"{self.launcher.stack}_{key}")
         return str(container_spec(service).get("Image", ""))
 
-    def haproxy_image(self) -> str:
-        """Return the image that the service ``status`` runs, or else the default one."""
-        return self.deployed_image(publishing.SERVICE) or _HAPROXY
-
     def write(self, folder: Path, images: Mapping[str, str], *, registry_auth: bool) -> None:
         """Write ``deploy.sh``, which the launcher runs, and the files that it needs.
 
@@ -232,3 +229,24 @@ def _read_file(file: Path) -> bytes:
     except OSError as error:
         problem = ConfigProblem(str(file), 0, "", f"cannot be read ({error.strerror})")
         raise ConfigError((problem,)) from None
+
+
+def ids_of_configs_created_by_deploy(engine: OperatorEngine, stack: str) -> list[str]:
+    """Return the ids of the Docker configs that `deploy` has created for a stack."""
+    own_name = re.compile(
+        re.escape(config_and_secret_name_prefix(stack)) + "(bridge|proxy|status)_[0-9a-f]{12}"
+    )
+    configs = engine.api.configs(filters={"label": f"{STACK_LABEL}={stack}"})
+    return [config["ID"] for config in configs if own_name.fullmatch(config["Spec"]["Name"])]
+
+
+def remove_unused_configs(engine: OperatorEngine, config_ids: Iterable[str]) -> None:
+    """Remove those of the Docker configs that no service has, or could be rolled back to."""
+    unused = set(config_ids)
+    for service in engine.api.services():
+        # The engine itself protects only the configs of a present spec.
+        for spec in filter(None, (service["Spec"], service.get("PreviousSpec"))):
+            container = spec["TaskTemplate"].get("ContainerSpec") or {}
+            unused -= {reference["ConfigID"] for reference in container.get("Configs") or ()}
+    for config_id in sorted(unused):
+        engine.remove_config(config_id)

@@ -32,7 +32,7 @@ _READ = "import sys; print(*(open(file, 'rb').read().hex() for file in sys.argv[
 _CONNECT = (
     f"import socket, sys; sys.exit(socket.socket(socket.AF_UNIX).connect_ex({SOCKET_PATH!r}))"
 )
-START_TIMEOUT = 60.0
+_START_TIMEOUT = 60.0
 
 
 @contextmanager
@@ -204,19 +204,30 @@ class OperatorEngine:
             if usable and (contents := self._read_files_in_task(task, list(names))):
                 return contents
         with self._temporary_service(names, stack, image) as temporary:
-            return self._read_files_when_task_starts(temporary, list(names))
+            tasks = self.running_tasks(temporary, "login")
+            attempts = (self._read_files_in_task(task, list(names)) for task in tasks)
+            return next(filter(None, attempts))
 
-    def _read_files_when_task_starts(self, service: Json, paths: list[str]) -> dict[str, bytes]:
-        deadline, error = time.monotonic() + START_TIMEOUT, ""
+    def running_tasks(self, service: Json, subject: str) -> Iterator[Json]:
+        """Yield the task of a new service on this node, once it runs, until the caller is done.
+
+        Args:
+            subject: What the task has, for the error.
+
+        Raises:
+            SwarmRefused: The task has failed, or the time is over.
+        """
+        deadline, error = time.monotonic() + _START_TIMEOUT, ""
         while not error and time.monotonic() < deadline:
             for task in self.tasks(service):
-                if contents := self._read_files_in_task(task, paths):
-                    return contents
+                if task["Status"]["State"] == "running":
+                    yield task
                 error = mask_engine_text(task["Status"].get("Err", ""))
             time.sleep(0.1)
         raise SwarmRefused(
-            f"no task with the bridge's login starts on this node ({error or 'timed out'})",
-            hint="use a manager whose availability is `active`",
+            f"no task with the bridge's {subject} starts on this node ({error or 'timed out'})",
+            hint="use a manager whose availability is `active`. If all managers are drained, run"
+            " the bridge with systemd: see docs/how-to/run-with-systemd.md",
         )
 
     def _read_files_in_task(self, task: Json, paths: list[str]) -> dict[str, bytes]:

@@ -73,11 +73,8 @@ def swarm_name_if_external(key: str, definition: Json) -> str | None:
 def _etc_hosts_lines(extra_hosts: Json | list[str]) -> frozenset[str]:
     if isinstance(extra_hosts, dict):
         return frozenset(f"{address} {name}" for name, address in extra_hosts.items())
-    lines = set()
-    for entry in extra_hosts:
-        name, _, address = entry.partition("=" if "=" in entry else ":")
-        lines.add(f"{address} {name}")
-    return frozenset(lines)
+    pairs = (entry.partition("=" if "=" in entry else ":") for entry in extra_hosts)
+    return frozenset(f"{address} {name}" for name, _, address in pairs)
 
 
 def _as_string_tuple(value: str | list[str] | None) -> tuple[str, ...]:

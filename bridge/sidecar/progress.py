@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from bridge.sidecar import guarding
 from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, IMAGE_ID, Deployment
 from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.origin import digest_of_file_contents
 
 _MAX_FAILURES = 3
 """Failures per desired task after which a service counts as failed."""
@@ -64,7 +64,7 @@ class ExpectedDeployment:
         return cls(
             instance=deployment.configuration.desired.instance,
             services=[f"{deployment.launcher.stack}_{key}" for key in deployment.stack.services],
-            config=_digest(deployment.content),
+            config=digest_of_file_contents(deployment.content),
             image=deployment.image_id,
             failed=[task["ID"] for task in tasks if _task_error(task)],
         )
@@ -239,10 +239,8 @@ def _require_expected_image_and_config(
     """Raise ``DeployFailed`` unless the service has the files and the image that were checked."""
     name, container = service["Spec"]["Name"], container_spec(service)
     image = (container.get("Labels") or {}).get(IMAGE_ID)
-    if (image, _digest(engine.config(service, CONFIG_PATH_IN_TASK))) != (
-        expected.image,
-        expected.config,
-    ):
+    config = digest_of_file_contents(engine.config(service, CONFIG_PATH_IN_TASK) or b"")
+    if (image, config) != (expected.image, expected.config):
         raise DeployFailed(
             f"{name} runs with another configuration or image",
             hint="somebody deployed or rolled it back meanwhile",
@@ -254,7 +252,3 @@ def _require_expected_image_and_config(
             f"{name} runs the registry's {tag}, which differs from this manager's",
             hint="push yours, and deploy again",
         )
-
-
-def _digest(content: bytes | None) -> str:
-    return hashlib.sha256(content or b"").hexdigest()

@@ -77,6 +77,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
     try:
         bridge = data["services"]["bridge"]
         proxy = data["services"].get("proxy") or {}
+        proxy_labels = (proxy.get("deploy") or {}).get("labels") or {}
         secrets = (_source_and_target(reference) for reference in bridge.get("secrets") or ())
         configs = (_source_and_target(reference) for reference in bridge.get("configs") or ())
         return StackFile(
@@ -96,7 +97,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             ),
             proxy_socket=_volume_source_for_target(SOCKET_PATH, proxy.get("volumes") or ()),
             proxy_user=str(proxy.get("user", "")),
-            guarded=_is_guard(proxy),
+            guarded=GUARD_LABEL in _parse_service_environment(proxy_labels),
             networking=Networking.of_compose(
                 bridge, data.get("networks"), environ.get("BRIDGE_STACK", "bridge")
             ),
@@ -118,12 +119,6 @@ def _read_with_variables_expanded(file: Path, environ: Mapping[str, str]) -> Any
         return _with_variables_expanded(source.data, {**environ, "HAPROXY_IMAGE": "chosen later"})
     except ValueError as error:
         raise ConfigError((ConfigProblem(str(file), 0, "", str(error)),)) from None
-
-
-def _is_guard(service: Json) -> bool:
-    return GUARD_LABEL in _parse_service_environment(
-        (service.get("deploy") or {}).get("labels") or {}
-    )
 
 
 def _with_variables_expanded(value: Any, environ: Mapping[str, str]) -> Any:

@@ -9,13 +9,11 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from contextlib import ExitStack
 
-from bridge.errors import ConfigError, ConfigProblem, SwarmRefused
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.model.text.masking import mask_engine_text
-from bridge.sidecar.engine import START_TIMEOUT, Json, OperatorEngine, container_of
+from bridge.sidecar.engine import Json, OperatorEngine, container_of
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.networking import Networking
 
@@ -95,20 +93,5 @@ def _start_stand_in_service(
             template, name=name, labels=labels, endpoint_spec={"Mode": "dnsrr"}
         )
         undo.callback(engine.api.remove_service, service["ID"])
-        _wait_until_running(engine, service)
+        next(engine.running_tasks(service, "networks"))
         undo.pop_all()
-
-
-def _wait_until_running(engine: OperatorEngine, service: Json) -> None:
-    deadline, error = time.monotonic() + START_TIMEOUT, ""
-    while not error and time.monotonic() < deadline:
-        for task in engine.tasks(service):
-            if task["Status"]["State"] == "running":
-                return
-            error = mask_engine_text(task["Status"].get("Err", ""))
-        time.sleep(0.1)
-    raise SwarmRefused(
-        f"no task with the bridge's networks starts on this node ({error or 'timed out'})",
-        hint="use a manager whose availability is `active`. If all managers are drained, run the"
-        " bridge with systemd: see docs/how-to/run-with-systemd.md",
-    )

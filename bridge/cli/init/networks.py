@@ -55,7 +55,7 @@ _NAME = re.compile(r"[a-zA-Z0-9][\w.-]*", re.ASCII)
 
 def warn_of_loopback_vault_address(answers: Answers) -> None:
     """Warn of an address that works for `init`, and that `deploy` will refuse."""
-    from bridge.setup.loopback import LOOPBACK_ADVICE, reaches_only_own_container
+    from bridge.setup.first_config import LOOPBACK_ADVICE, reaches_only_own_container
 
     if answers.stack and reaches_only_own_container(urlsplit(answers.address).hostname or ""):
         say(f"Warning: the bridge will not reach {answers.address}: {LOOPBACK_ADVICE}.", err=True)

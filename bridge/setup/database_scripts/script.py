@@ -1,13 +1,135 @@
-"""Assembles a database script from its files."""
+"""Assembles a database script from its files, and from options that are safe in each place."""
 
 from __future__ import annotations
 
 import re
 import shlex
+from dataclasses import dataclass
 from importlib import resources
 from typing import Literal
 
-from bridge.setup.database_scripts.options import ADMIN_SUFFIX, ScriptOptions
+from bridge.errors import BridgeError, Exit
+
+
+class BadOption(BridgeError):
+    """An option's value cannot be written into a script."""
+
+    exit_code = Exit.USAGE
+
+
+@dataclass(frozen=True, slots=True)
+class ServerKind:
+    """The facts about one kind of database server.
+
+    Attributes:
+        folders: The folders of its files; the first that has a file wins.
+        longest_user: The limit of a user's name, in characters.
+        system_databases: The server's own databases, whose owner would control the server.
+    """
+
+    folders: tuple[str, ...]
+    client: str
+    port: int
+    longest_user: int
+    system_databases: tuple[str, ...]
+
+
+_OF_MYSQL = ("mysql", "sys", "information_schema", "performance_schema")
+
+SERVER_KINDS = {
+    "postgresql": ServerKind(("postgresql",), "psql", 5432, 63, ("template0", "template1")),
+    "mariadb": ServerKind(("mariadb", "mysql"), "mariadb", 3306, 64, _OF_MYSQL),
+    "mysql": ServerKind(("mysql",), "mysql", 3306, 32, _OF_MYSQL),
+    "mongodb": ServerKind(("mongodb",), "mongosh", 27017, 64, ("admin", "config", "local")),
+}
+
+ADMIN_SUFFIX = "_vault_admin"
+
+# A name passes through the shell, SQL, JSON, a URL and Vault's templates, and Vault splits
+# statements at each semicolon, even between quotes. These characters are safe in quotes in all.
+_NAME = r"\w(?:[.-]?\w){0,62}"
+_USER = r"\w(?:[.@ -]?\w){0,62}"
+_NAME_RULE = "use letters, digits and `_`, with single `-` or `.` between them"
+_ADDRESS = r"(?:\w[\w.-]*|\[[0-9A-Fa-f:.]+\])(?::[1-9]\d{0,4})?"
+_HIGHEST_PORT = 65535
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ScriptOptions:
+    """The command's options. Raises ``BadOption``.
+
+    Attributes:
+        name: The name of the role and the connection in Vault, and the prefix of new accounts.
+        mount: None lets the script find the mount that has the connection.
+        kv_mount: The KV mount that the printed entry names for ``rotate_on``.
+    """
+
+    kind: str
+    database: str
+    address: str
+    name: str
+    user: str | None = None
+    tls: str = "verify-full"
+    ca: str | None = None
+    client: str | None = None
+    mount: str | None = None
+    kv_mount: str = "secret"
+
+    def __post_init__(self) -> None:
+        _require_option_matches("--database", self.database, _NAME, _NAME_RULE)
+        _require_option_matches("--name", self.name, _NAME, _NAME_RULE)
+        _require_option_matches("--user", self.user, _USER, _NAME_RULE)
+        _require_option_matches("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
+        _require_option_matches(
+            "the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`"
+        )
+        if self.kind == "mongodb":
+            rule = "write HOST or HOST:PORT, with commas between the members of a replica set"
+            _require_option_matches("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)
+        else:
+            _require_option_matches("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
+        _require_option_matches(
+            "--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`"
+        )
+        _require_option_matches(
+            "--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII"
+        )
+        if any(port > _HIGHEST_PORT for _, port in self.endpoints):
+            raise BadOption("--address has no valid port", hint=f"use 1 to {_HIGHEST_PORT}")
+        if self.ca and self.tls != "verify-full":
+            raise BadOption(f"--tls {self.tls} verifies nothing", hint="omit --tls or --ca")
+        if self.database.lower() in self.server.system_databases:
+            raise BadOption(
+                f"--database {self.database} is the server's own", hint="name the application's"
+            )
+        longest = self.server.longest_user - len(ADMIN_SUFFIX)
+        if len(self.name) > longest:
+            raise BadOption(
+                f"the user {self.name}{ADMIN_SUFFIX} would be too long for {self.kind}",
+                hint=f"give a --name of at most {longest} characters",
+            )
+
+    @property
+    def server(self) -> ServerKind:
+        """The facts about the server's kind."""
+        return SERVER_KINDS[self.kind]
+
+    @property
+    def endpoints(self) -> list[tuple[str, int]]:
+        """Each host of the address, with its port or else the usual one."""
+        endpoints = []
+        for address in self.address.split(","):
+            written = re.search(r":(\d+)$", address)
+            port = int(written[1]) if written else self.server.port
+            endpoints.append((address.removesuffix(f":{port}"), port))
+        return endpoints
+
+
+def _require_option_matches(option: str, value: str | None, pattern: str, rule: str) -> None:
+    if value is not None and not re.fullmatch(pattern, value, re.ASCII):
+        # The value is not repeated, since an address or a client's command may hold a password.
+        raise BadOption(f"the value of {option} cannot be passed safely", hint=rule)
+
 
 _INCLUDE = re.compile(r"^@include (\S+)@\n", re.MULTILINE)
 _PLACEHOLDER = re.compile(r"@([a-z_]+)@")

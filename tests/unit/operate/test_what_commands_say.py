@@ -9,7 +9,7 @@ from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import AdoptionMatch
-from bridge.operate.adoption_forecast import forecast_adoption
+from bridge.operate.adopt import forecast_adoption
 from bridge.operate.requests import NoSuchSecret, Operator
 from tests.unit.decide.aliases.stack import Stack
 

@@ -9,15 +9,17 @@ import pytest
 from bridge.model.stored.alias import alias_labels
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import DELETION, RETIRED, UNUSED
-from bridge.setup.alias_keys import stack_keys_naming_aliases
-from bridge.setup.from_labels import NothingMirrored, chosen_instances, desired_from_labels
 from bridge.setup.render import (
     AmbiguousKey,
+    NothingMirrored,
+    chosen_instances,
     current_names,
+    desired_from_labels,
     merge_names,
     secret_names_by_key_from_configuration,
     secret_names_by_key_from_stack_files,
     secrets_with_unknown_stack_key,
+    stack_keys_naming_aliases,
     version_variables,
 )
 from bridge.setup.stack_file import Stack

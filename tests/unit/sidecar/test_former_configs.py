@@ -2,7 +2,7 @@
 
 from unittest.mock import Mock
 
-from bridge.sidecar.former_configs import ids_of_configs_created_by_deploy, remove_unused_configs
+from bridge.sidecar.deployment import ids_of_configs_created_by_deploy, remove_unused_configs
 
 
 def spec(config):

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.sidecar.confinement import EngineSecurityOptions
+from bridge.sidecar.checks import EngineSecurityOptions
 from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.origin import DeployOrigin
