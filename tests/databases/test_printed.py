@@ -7,8 +7,12 @@ import subprocess
 
 import pytest
 
-from bridge.setup.database_scripts.options import SERVER_KINDS, BadOption, ScriptOptions
-from bridge.setup.database_scripts.script import database_script
+from bridge.setup.database_scripts.script import (
+    SERVER_KINDS,
+    BadOption,
+    ScriptOptions,
+    database_script,
+)
 
 _GOOD = {"kind": "mysql", "database": "My-App", "name": "My-App", "user": "app", "address": "db"}
 
