@@ -1,4 +1,7 @@
-"""`adopt --copy`: connects with the operator's own rights, and prints what became of each value."""
+"""`adopt --copy` and `--locate`: find the hand-made values in use, and copy them to Vault.
+
+The copy connects with the operator's own rights.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ import os
 import time
 from collections.abc import Collection, Sequence
 from contextlib import closing, suppress
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 from typing import IO, Any
@@ -13,13 +17,11 @@ from typing import IO, Any
 import click
 
 from bridge import encode
-from bridge.cli.adopt_locate import read_values_in_use
 from bridge.cli.atomic_write import write_atomically
-from bridge.cli.launched import environment_with_stack_vault_variables
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
 from bridge.cli.wait.environment import open_vault_with_user_token
-from bridge.config import load
+from bridge.config import Configuration, load
 from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths
@@ -28,7 +30,9 @@ from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+from bridge.model.swarm.nodes import Node
 from bridge.model.versions.source import Source
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import (
     CopyOutcome,
     CopyResult,
@@ -36,12 +40,13 @@ from bridge.operate.copy_values import (
     auto_deletion_warning,
     require_kv2,
 )
-from bridge.operate.locate import ValueInUse
+from bridge.operate.locate import ValueInUse, values_in_use
 from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sidecar.engine import SOCKET
 from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.stack_file import read_stack
 from bridge.sidecar.task_files import (
     read_archives,
     read_local_task_files,
@@ -56,7 +61,7 @@ def copy_values(
     archived = read_archives(archives) if archives else {}
     if archives and not archived:
         say("Warning: --from got no tar archive with a file.", err=True)
-    configuration = load(options.config, environment_with_stack_vault_variables())
+    configuration = load(options.config, _environment_with_stack_vault_variables())
     paths = _values_by_vault_path(read_values_in_use(configuration, names), names)
     _warn_of_paths_in_default_mount(paths, configuration.settings.vault)
 
@@ -220,3 +225,55 @@ def _outcome_json(outcome: CopyOutcome) -> dict[str, Any]:
         "message": outcome.message,
         "edited": outcome.edited,
     }
+
+
+def read_values_in_use(configuration: Configuration, required: Collection[str]) -> list[ValueInUse]:
+    """Return the values of all entries. Raises ``click.UsageError`` without a required entry."""
+    desired = configuration.desired
+    if unknown := set(required) - {secret.name for secret in desired.secrets}:
+        raise click.UsageError(f"there is no entry {', '.join(sorted(unknown))} below `secrets`")
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        view = read_swarm_view(swarm, desired.instance, time.time())
+        node_names = {node.id: node.name for node in map(Node.read, swarm.nodes())}
+    namespace = configuration.settings.vault.namespace
+    return list(values_in_use(desired, view, node_names, this_host(), namespace))
+
+
+def print_locations(configuration: Configuration, names: Collection[str], *, as_json: bool) -> None:
+    """Print a row for each value that can be copied, and name the others on stderr."""
+    rows = []
+    for value in read_values_in_use(configuration, names):
+        if names and value.secret.name not in names:
+            continue
+        source = value.secret.source
+        if value.why_not_copied or not value.files:
+            why = value.why_not_copied or "no running task has it"
+            say(f"{value.docker.name}: write its value to {source} yourself: {why}", err=True)
+            continue
+        entry = {
+            "name": value.name,
+            "mount": source.mount,
+            "path": source.vault_path,
+            "field": value.content.field,
+            "encoding": value.content.decode or "text",
+        }
+        rows.append(entry | asdict(value.files[0]) | {"id": value.docker.id})
+    if as_json:
+        print_json({"files": rows})
+        return
+    for row in rows:
+        line = list(map(str, row.values()))
+        if all(cell.isprintable() for cell in line):
+            click.echo("\t".join(line))
+        else:  # whoever names a target must not add rows
+            say(f"{row['name']}: copy it yourself: a name has a control character", err=True)
+
+
+def _environment_with_stack_vault_variables() -> dict[str, str]:
+    """Return the environment with the stack's variables for Vault in place of the operator's."""
+    if not was_started_by_launcher():
+        return dict(os.environ)
+
+    stack = read_stack(Launcher.of(os.environ).stack_file, os.environ)
+    others = {k: v for k, v in os.environ.items() if not k.startswith(("VAULT_", "BAO_"))}
+    return {**others, **stack.environment}

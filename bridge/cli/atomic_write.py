@@ -26,19 +26,12 @@ def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
         descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")
+        try:
+            with os.fdopen(descriptor, "wb") as stream:
+                stream.write(data)
+                os.fchmod(descriptor, mode)
+            Path(name).replace(file)
+        finally:
+            Path(name).unlink(missing_ok=True)
     except OSError as error:
-        raise _write_error(file, error) from None
-    try:
-        with os.fdopen(descriptor, "wb") as stream:
-            stream.write(data)
-            os.fchmod(descriptor, mode)
-        Path(name).replace(file)
-    except BaseException as error:
-        Path(name).unlink(missing_ok=True)
-        if isinstance(error, OSError):
-            raise _write_error(file, error) from None
-        raise
-
-
-def _write_error(file: Path, error: OSError) -> click.UsageError:
-    return click.UsageError(f"{file}: cannot be written ({error.strerror})")
+        raise click.UsageError(f"{file}: cannot be written ({error.strerror})") from None

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NoReturn
 import click
 
 from bridge.cli.shared import Options, command, console, print_json
+from bridge.runtime.processes import was_started_by_launcher
 
 if TYPE_CHECKING:
     from bridge.check import Finding
@@ -76,13 +77,18 @@ def run_checks(
     """Run all checks, and give each finding its line in the configuration."""
     from bridge.check import Finding, Level
     from bridge.check import check as check_all
-    from bridge.cli.launched import with_stack_findings
     from bridge.config.include import read_with_includes
 
-    findings = check_all(configuration.desired, configuration.settings, time.time(), values=values)
+    findings = list(
+        check_all(configuration.desired, configuration.settings, time.time(), values=values)
+    )
+    if was_started_by_launcher():
+        from bridge.cli.launched import with_stack_findings
+
+        findings = with_stack_findings(options.config, findings)
     source = read_with_includes(options.config)
     located = []
-    for finding in with_stack_findings(options.config, findings):
+    for finding in findings:
         file, line = source.file_and_line(finding.where)
         located.append(replace(finding, location=(file, line)) if line else finding)
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]

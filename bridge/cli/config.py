@@ -246,25 +246,12 @@ def read_stack(files: Sequence[str], name: str) -> Stack:
 
 def _validate_secret_entries(secrets: dict[str, Any]) -> None:
     """Raise the ``ConfigError`` that loading these entries would raise."""
-    from pydantic import ValidationError
-
-    from bridge.config.rules import cross_key_errors
-    from bridge.config.schema import document_model
-    from bridge.config.validation_errors import problems_from_pydantic
+    from bridge.config.load import configuration_of
     from bridge.config.yaml_file import YamlDocument
-    from bridge.sources import kinds
 
     vault = {"address": "https://vault", "auth": {"method": "token", "token_file": "token"}}
-    source = YamlDocument(
-        file="the result would be invalid", data={"vault": vault, "secrets": secrets}
-    )
-    problems = cross_key_errors(source)
-    try:
-        document_model(kinds.KINDS).model_validate(source.data)
-    except ValidationError as error:
-        problems += problems_from_pydantic(source, error)
-    if problems:
-        raise ConfigError(tuple(problems))
+    data = {"vault": vault, "docker": {"host": "unix:///unused"}, "secrets": secrets}
+    configuration_of(YamlDocument(file="the result would be invalid", data=data), {})
 
 
 @command
@@ -276,8 +263,7 @@ def schema() -> None:
     """
     from bridge.config import json_schema
 
-    document: dict[str, Any] = json_schema()
-    click.echo(json.dumps(document, indent=2, ensure_ascii=False))
+    click.echo(json.dumps(json_schema(), indent=2, ensure_ascii=False))
 
 
 for _command in (show, convert, schema):

@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from bridge.cli.output import say
 from bridge.errors import SwarmError
-from bridge.runtime.processes import this_container, was_started_by_launcher
-
-if TYPE_CHECKING:
-    from bridge.model.reporting.findings import Finding
-    from bridge.sidecar.engine import OperatorEngine
-    from bridge.sidecar.launcher import Launcher
-
-_COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
-"""Commands that read the operator's file."""
+from bridge.model.reporting.findings import Finding
+from bridge.sidecar.checks import check_stack, with_network_hint_if_unreachable
+from bridge.sidecar.deployment import (
+    CONFIG_PATH_IN_TASK,
+    Deployment,
+    export_stack_environment,
+    write_secret_files,
+)
+from bridge.sidecar.edits import describe_undeployed_edit, has_hand_made_secret_named_like_entry
+from bridge.sidecar.engine import OperatorEngine, container_spec, mounted_secrets, open_engine
+from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.stand_in import join_deployed_networks, join_networks
 
 _REQUESTS = frozenset(
     ("rollback", "pause", "resume", "retry", "rotate", "resync", "approve", "forget", "render")
@@ -37,68 +38,42 @@ _ENGINE_TIMEOUT = 3
 """Seconds that a command which needs no swarm, such as `wait`, waits for the engine."""
 
 
-def prepare_launched_command(config: str, command: str, arguments: dict[str, object]) -> str:
+def prepare_launched_command(
+    config: str, command: str, arguments: dict[str, object], *, reads_edits: bool
+) -> str:
     """Return the configuration file that a command runs with.
 
     Args:
         arguments: The command's own options.
+        reads_edits: Whether the command is about the operator's file, and not the deployed one.
     """
     if arguments.get("copy"):
         return config  # it keeps the operator's variables, and must come before the deploy
-    if (
-        command not in _COMMANDS_ON_EDITED_CONFIG | _COMMANDS_ON_DEPLOYED_CONFIG
-        or arguments.get("engine")
-        or arguments.get("own")
-    ):
-        _try_warn_of_undeployed_edit(command)
-        return config
-    if not was_started_by_launcher():
-        if (
-            command in _COMMANDS_ON_EDITED_CONFIG
-            and os.path.ismount(config)
-            and _runs_inside_bridge_task()
-        ):
-            say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
-        return config
-    from bridge.sidecar.engine import open_engine
-    from bridge.sidecar.launcher import Launcher
-
     launcher = Launcher.of(os.environ)
+    is_about_stack = reads_edits or command in _COMMANDS_ON_DEPLOYED_CONFIG
+    if not is_about_stack or arguments.get("engine") or arguments.get("own"):
+        if command not in _WITHOUT_NOTE:
+            with suppress(SwarmError), open_engine(timeout=_ENGINE_TIMEOUT) as engine:
+                _warn_of_undeployed_edit(engine, launcher, launcher.config)
+        return config
     login = command not in _WITHOUT_LOGIN and not any(map(arguments.get, _OPTIONS_WITHOUT_LOGIN))
     with open_engine() as engine:
-        uses_deployed = command in _COMMANDS_ON_DEPLOYED_CONFIG and Path(config) == launcher.config
+        uses_deployed = not reads_edits and Path(config) == launcher.config
         if uses_deployed and (
             deployed := _prepare_with_deployed_config(engine, launcher, login=login)
         ):
             return deployed
-        if login or command in _COMMANDS_ON_EDITED_CONFIG:
+        if login or reads_edits:
             _prepare_with_local_config(engine, launcher, config, command, login=login)
         else:
             _warn_of_undeployed_edit(engine, launcher, Path(config))
     return config
 
 
-def _try_warn_of_undeployed_edit(command: str) -> None:
-    if not was_started_by_launcher() or command in _WITHOUT_NOTE:
-        return
-    from bridge.sidecar.engine import open_engine
-    from bridge.sidecar.launcher import Launcher
-
-    launcher = Launcher.of(os.environ)
-    with suppress(SwarmError), open_engine(timeout=_ENGINE_TIMEOUT) as engine:
-        _warn_of_undeployed_edit(engine, launcher, launcher.config)
-
-
 def _warn_of_undeployed_edit(engine: OperatorEngine, launcher: Launcher, config: Path) -> None:
     """Say if the running stack lacks an edit, which often explains a command's answer."""
-    from bridge.sidecar.edits import describe_undeployed_edit
-
     if edit := describe_undeployed_edit(engine, launcher, config):
         say(f"Note: {edit}.", err=True)
-
-
-def _runs_inside_bridge_task() -> bool:
-    return bool(os.environ.get("BRIDGE_HOST") and this_container())
 
 
 def _prepare_with_deployed_config(
@@ -108,14 +83,6 @@ def _prepare_with_deployed_config(
 
     Return the path of a copy of its configuration; empty if none is deployed.
     """
-    from bridge.sidecar.deployment import (
-        CONFIG_PATH_IN_TASK,
-        export_stack_environment,
-        write_secret_files,
-    )
-    from bridge.sidecar.engine import container_spec, mounted_secrets
-    from bridge.sidecar.stand_in import join_deployed_networks
-
     service = engine.services(launcher.stack).get(launcher.service)
     content, container = engine.config(service, CONFIG_PATH_IN_TASK), container_spec(service)
     if service is None or content is None:
@@ -141,9 +108,6 @@ def _prepare_with_deployed_config(
 def _prepare_with_local_config(
     engine: OperatorEngine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
-    from bridge.sidecar.deployment import Deployment, write_secret_files
-    from bridge.sidecar.edits import has_hand_made_secret_named_like_entry
-    from bridge.sidecar.stand_in import join_networks
 
     deployment = Deployment(engine, launcher, config)
     entries = deployment.configuration.desired.secrets
@@ -159,39 +123,8 @@ def _prepare_with_local_config(
         write_secret_files(deployment.read_secrets())
 
 
-def environment_with_stack_vault_variables() -> dict[str, str]:
-    """Return the environment with the stack's variables for Vault in place of the operator's."""
-    if not was_started_by_launcher():
-        return dict(os.environ)
-    from bridge.sidecar.launcher import Launcher
-    from bridge.sidecar.stack_file import read_stack
-
-    stack = read_stack(Launcher.of(os.environ).stack_file, os.environ)
-    others = {k: v for k, v in os.environ.items() if not k.startswith(("VAULT_", "BAO_"))}
-    return {**others, **stack.environment}
-
-
-def stack_has_guard() -> bool:
-    """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
-    if not was_started_by_launcher():
-        return False
-    from bridge.sidecar.guarding import SERVICE
-    from bridge.sidecar.launcher import Launcher
-    from bridge.sidecar.stack_file import read_stack
-
-    return SERVICE in read_stack(Launcher.of(os.environ).stack_file, os.environ).services
-
-
-def with_stack_findings(config: str, others: Iterable[Finding] = ()) -> list[Finding]:
-    """Return the other findings, and with a launcher the conflicts of configuration and stack."""
-    findings = list(others)
-    if not was_started_by_launcher():
-        return findings
-    from bridge.sidecar.checks import check_stack, with_network_hint_if_unreachable
-    from bridge.sidecar.deployment import Deployment
-    from bridge.sidecar.engine import open_engine
-    from bridge.sidecar.launcher import Launcher
-
+def with_stack_findings(config: str, findings: list[Finding]) -> list[Finding]:
+    """Return the findings, and the conflicts of configuration and stack."""
     with open_engine() as engine:
         deployment = Deployment(engine, Launcher.of(os.environ), config)
         findings = [with_network_hint_if_unreachable(finding, deployment) for finding in findings]

@@ -22,18 +22,18 @@ def proposed_mount(options: Options, remedy: str) -> str:
     try:
         configuration = load_without_vault(options.config, os.environ)
     except ConfigError:
-        _warn_that_proposed_mount_may_be_wrong(
-            DEFAULT_MOUNT, f"since {options.config} cannot be loaded. {remedy}"
+        say(
+            f"Warning: the mount {DEFAULT_MOUNT}/ is proposed, since {options.config} cannot be"
+            f" loaded. {remedy}.",
+            err=True,
         )
         return DEFAULT_MOUNT
     vault = configuration.settings.vault
     mount = kv_mount_for_new_paths(vault)
     if others := sorted(kv_mounts(configuration.desired, vault) - {mount}):
-        _warn_that_proposed_mount_may_be_wrong(
-            mount, f"though the configuration uses {', '.join(others)}. {remedy}"
+        say(
+            f"Warning: the mount {mount}/ is proposed, though the configuration uses"
+            f" {', '.join(others)}. {remedy}.",
+            err=True,
         )
     return mount
-
-
-def _warn_that_proposed_mount_may_be_wrong(mount: str, doubt: str) -> None:
-    say(f"Warning: the mount {mount}/ is proposed, {doubt}.", err=True)

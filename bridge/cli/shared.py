@@ -18,11 +18,12 @@ from click.core import ParameterSource
 
 from bridge import encode
 from bridge.cli.examples import EXAMPLES
-from bridge.cli.launched import prepare_launched_command
+from bridge.cli.output import say
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
+from bridge.runtime.processes import this_container, this_host, was_started_by_launcher
 from bridge.runtime.system import is_linux
 
 if TYPE_CHECKING:
@@ -64,10 +65,8 @@ def parse_time_option(
 
     if value is None:
         return None
-    try:
+    with suppress(ValueError):
         return time.time() - duration(value)
-    except ValueError:
-        pass
     try:
         parsed = datetime.fromisoformat(value.strip())
         return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
@@ -180,9 +179,7 @@ class Options:
             warn: Log its warnings. That is for commands that apply it; `check` lists them.
             log_ignored: Log the variables of ``vault`` and ``bao`` that have no effect.
         """
-        from bridge.config import load
-        from bridge.config.load import load_without_vault
-        from bridge.runtime.processes import this_host
+        from bridge.config.load import load, load_without_vault
 
         if swarm_only:
             file = self.config if self.has_config_file else None
@@ -297,6 +294,14 @@ _PORTABLE = frozenset(
 """The commands that need only Vault or a file, and so also work on macOS."""
 
 
+_COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
+"""Commands that read the operator's file, even if the stack was deployed with another."""
+
+
+def _runs_inside_bridge_task() -> bool:
+    return bool(os.environ.get("BRIDGE_HOST") and this_container())
+
+
 class _Command(click.Command):
     """A command that also has the common options, and sets up the log with them.
 
@@ -322,9 +327,16 @@ class _Command(click.Command):
         level = options.log_level or ("debug" if options.verbose else "")
         form = options.log_format or ("json" if options.as_json else "")
         logs.configure(level=level, form=form)
-        ctx.obj = replace(
-            options, config=prepare_launched_command(options.config, str(self.name), ctx.params)
-        )
+        reads_edits = name in _COMMANDS_ON_EDITED_CONFIG
+        if was_started_by_launcher():
+            from bridge.cli.launched import prepare_launched_command
+
+            config = prepare_launched_command(
+                options.config, str(self.name), ctx.params, reads_edits=reads_edits
+            )
+            ctx.obj = replace(options, config=config)
+        elif reads_edits and os.path.ismount(options.config) and _runs_inside_bridge_task():
+            say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
         return super().invoke(ctx)
 
     def _command_path(self, ctx: click.Context) -> list[str]:

@@ -15,12 +15,15 @@ import click
 
 from bridge.cli.init.questions import credential_files
 from bridge.cli.output import say
+from bridge.config import Configuration
 from bridge.errors import ConfigError, SwarmError
+from bridge.keys.values import docker_host
+from bridge.model.configuration.settings import DockerSettings
+from bridge.setup.first_config import Answers
+from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
 
 if TYPE_CHECKING:
-    from bridge.config import Configuration
     from bridge.servers.swarm import Swarm
-    from bridge.setup.first_config import Answers
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +52,6 @@ class ExistingLogin:
 
 def login_secret_names_in_stack_file(stack_file: Path) -> dict[str, str]:
     """Return the Docker secrets that a stack file names for the login, by their purpose."""
-    from bridge.setup.stack import PREFIX
     from bridge.sidecar.stack_file import read_stack
 
     with suppress(ConfigError):  # `init` is also the way to replace a broken file
@@ -61,8 +63,6 @@ def login_secret_names_in_stack_file(stack_file: Path) -> dict[str, str]:
 
 def operator_swarm_client(answers: Answers) -> Swarm:
     """Return a client for the operator's engine. Raises ``click.UsageError``."""
-    from bridge.keys.values import docker_host
-    from bridge.model.configuration.settings import DockerSettings
     from bridge.servers.swarm import Swarm
 
     try:
@@ -76,8 +76,6 @@ def find_existing_login(
     configuration: Configuration, answers: Answers, prefix: str, stack: str
 ) -> ExistingLogin:
     """Look for the login in the swarm, or for a bridge without the stack in its files."""
-    from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
-
     if not answers.stack:
         files = credential_files(configuration.settings.vault.auth)
         return ExistingLogin(frozenset(part for part in files if os.path.lexists(files[part])))

@@ -1,4 +1,4 @@
-"""Carries out `init --apply`: writes policies and roles to Vault, and stores the credential.
+"""The writes of `init --apply`: policies and roles to Vault, and the credential to its store.
 
 The credential is the bridge's AppRole login. It goes into files that only their owner can read, or
 into Docker secrets, and is never printed.
@@ -10,25 +10,27 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 import click
 
+from bridge import encode
 from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
+from bridge.config import Configuration
+from bridge.config.kv_mounts import kv_mounts
 from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
+from bridge.report.policy.hcl import VaultWrite
+from bridge.report.policy.rules import login_role_path, setup_writes
 from bridge.runtime.text_files import read_text
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.configuration.settings import VaultSettings
-    from bridge.report.policy.hcl import VaultWrite
-    from bridge.servers.swarm import Swarm
-    from bridge.servers.vault.admin import VaultAdminClient
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault.admin import VaultAdminClient
 
 OWNER_ONLY_MODE = 0o600
 ROLE_ID, SECRET_ID, CA = "role_id", "secret_id", "ca"
@@ -101,8 +103,6 @@ class SwarmCredentialStore:
 
     def put(self, part: str, data: bytes) -> None:
         """Create the Docker secret; if the answer is lost, check whether it exists (I13)."""
-        from bridge.model.content.payload import Concealed
-
         name = self._names[part]
         try:
             self._swarm.create_secret(name, Concealed(data), {})
@@ -221,26 +221,22 @@ def open_vault_setup(
     ca: str,
     *,
     force: bool,
-    connection: VaultSettings | None = None,
+    connection: VaultSettings,
 ) -> Iterator[PendingVaultSetup]:
     """Compare the wanted policies and roles with Vault's, and yield the pending writes.
 
     Args:
         ca: File on this machine with Vault's private CA; empty if there is none.
         force: Whether to overwrite policies and roles that differ.
-        connection: How this command reaches Vault; by default as the bridge does.
+        connection: How this command reaches Vault.
 
     Raises:
         ConflictsWithExisting: Something differs in Vault, or an existing credential belongs to
             another role.
         VaultError: Vault gives no usable answer, or denies the request.
     """
-    from bridge.report.policy.rules import login_role_path, setup_writes
-    from bridge.servers.vault.admin import VaultAdminClient
-
     vault = configuration.settings.vault
     role = login_role_path(vault) if vault.auth.secret_id else ""
-    connection = connection or replace(vault, ca_file=ca)
     with _suggest_ca_option_on_error(ca), closing(VaultAdminClient(connection, token)) as admin:
         wanted = setup_writes(configuration.desired, vault)
         new, existing, unreadable = _compare_with_vault(admin, wanted)
@@ -353,3 +349,40 @@ def read_admin_token(file: str, variable: str) -> str:
             raise click.UsageError(f"{file} holds no token")
         raise click.UsageError(with_sudo_hint(f"${variable} holds no token", os.environ))
     return text
+
+
+_ANOTHER_MOUNT = "To use another mount, repeat `init` with --mount PATH and --force"
+_EDIT_MOUNT = "To use another mount, correct `mount` in the configuration"
+
+
+def mount_warnings(
+    admin: VaultAdminClient, configuration: Configuration, *, existing: bool
+) -> Iterator[str]:
+    """Yield a warning for each mount of the configuration that is not known to be KV v2.
+
+    None of them refuses: Vault hides a mount from a token that has no rights in it.
+
+    Args:
+        existing: Whether the configuration is the user's own, which `init` does not write again.
+    """
+    remedy = _EDIT_MOUNT if existing else _ANOTHER_MOUNT
+    for mount in sorted(kv_mounts(configuration.desired, configuration.settings.vault)):
+        serving, engine = admin.mount_of(f"{mount}/data")
+        if not engine:
+            problem = (
+                f"Vault has no mount {mount}/, or hides it because your token has no rights in it."
+                " `vault secrets list` shows the mounts"
+            )
+        elif serving != mount:
+            problem = f"{mount}/ is not a mount, but a folder in {serving}/"
+        elif engine in ("kv1", "generic"):
+            upgrade = encode.shell("vault", "kv", "enable-versioning", f"{mount}/")
+            problem = (
+                f"{mount}/ is a KV version 1 engine, and the bridge needs version 2. `{upgrade}`"
+                " converts it, and changes the API paths for all its clients and policies"
+            )
+        elif engine != "kv2":
+            problem = f"{mount}/ is a {engine} engine, and the bridge needs KV version 2"
+        else:
+            continue
+        yield f"Warning: {problem}. {remedy}."

@@ -4,33 +4,34 @@ from __future__ import annotations
 
 import os
 import re
+import secrets
 import shutil
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from bridge import __version__, encode
 from bridge.cli.atomic_write import file_has_content, write_atomically
+from bridge.cli.init.questions import InitOptions
 from bridge.cli.output import say
 from bridge.cli.shared import DEFAULT_CONFIG
+from bridge.config import Configuration
 from bridge.errors import SwarmError
 from bridge.runtime.processes import this_container, was_started_by_launcher
-
-if TYPE_CHECKING:
-    from bridge.cli.init.questions import InitOptions
-    from bridge.config import Configuration
-    from bridge.setup.first_config import Answers
-    from bridge.sidecar.launcher import Launcher
+from bridge.runtime.text_files import decode, read_bytes
+from bridge.setup.first_config import HTTP_CONFIG_LINE, Answers
+from bridge.setup.stack import PREFIX, stack_text
+from bridge.sidecar import publishing
+from bridge.sidecar.guarding import is_guarded, stack_with_guard
+from bridge.sidecar.launcher import MODE, PYTHON, Launcher
+from bridge.sidecar.publishing import TOKEN
 
 
 def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher | None:
     """Return the launcher to write; None if no stack is written."""
-    from bridge.sidecar.launcher import Launcher
-
     if not given.writes_stack:
         return None
     if not answers.stack:
@@ -62,7 +63,6 @@ def stack_name(config: Path, answers: Answers, given: InitOptions) -> str:
 
 
 def _running_launcher() -> Launcher | None:
-    from bridge.sidecar.launcher import Launcher
 
     return Launcher.of(os.environ) if was_started_by_launcher() else None
 
@@ -85,7 +85,6 @@ def _is_launcher_installed(launcher: Launcher) -> bool:
 
 
 def _bridge_image_name(answers: Answers) -> str:
-    from bridge.sidecar.launcher import PYTHON
 
     if sys.executable == PYTHON and (container := this_container()):
         from bridge.sidecar.engine import open_engine
@@ -97,13 +96,10 @@ def _bridge_image_name(answers: Answers) -> str:
 
 def has_guard(stack_file: Path) -> bool:
     """Return whether a stack file exists, and has the guard."""
-    from bridge.sidecar.guarding import is_guarded
-
     return is_guarded(_file_text_or_empty(stack_file))
 
 
 def _file_text_or_empty(file: Path) -> str:
-    from bridge.runtime.text_files import decode, read_bytes
 
     with suppress(OSError, ValueError):
         return decode(read_bytes(file))
@@ -126,8 +122,6 @@ def stack_before_and_after_guard(launcher: Launcher) -> tuple[str, str]:
 
     Raises ``click.UsageError`` if only a new file can have the guard.
     """
-    from bridge.sidecar.guarding import stack_with_guard
-
     present = _file_text_or_empty(launcher.stack_file)
     text = stack_with_guard(present)
     if text is None:
@@ -157,13 +151,6 @@ def stack_files_to_write(
     launcher: Launcher, answers: Answers, given: InitOptions, configuration: Configuration
 ) -> tuple[dict[Path, str], dict[Path, int]]:
     """Return the contents of the files, and the modes of those that need a special one."""
-    import secrets
-
-    from bridge.setup.first_config import HTTP_CONFIG_LINE
-    from bridge.setup.stack import PREFIX, stack_text
-    from bridge.sidecar import publishing
-    from bridge.sidecar.launcher import MODE
-
     folder, file = launcher.config.parent, launcher.stack_file
     prefix = given.docker_prefix or PREFIX
     port = answers.publish or None
@@ -190,8 +177,6 @@ def stack_files_to_write(
 
 def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iterator[str]:
     """Yield the closing lines of `init`."""
-    from bridge.sidecar.publishing import TOKEN
-
     present = _running_launcher()
     if present and present.config == Path(config).absolute() and present.stack_file.exists():
         launcher = launcher or present  # its files need not be written again

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from bridge.cli import cli
-from bridge.cli.evidence import NoEvidence, _signature_notes
+from bridge.cli.evidence_steps import NoEvidence, _signature_notes
 from bridge.errors import VaultUnreachable
 from bridge.evidence.chain import ChainVerdict
 from bridge.model.stored.audit_head import AUDIT

@@ -10,7 +10,7 @@ import yaml
 from click.testing import CliRunner, Result
 
 from bridge.cli import cli
-from bridge.cli.init import command, questions
+from bridge.cli.init import questions
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.setup.stack import documented_stack_text
@@ -102,8 +102,7 @@ def test_no_prompt_without_a_terminal(config: Path) -> None:
 def test_missing_answers_are_prompted_on_a_terminal(
     config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in (command, questions):
-        monkeypatch.setattr(module, "on_terminal", lambda: True)
+    monkeypatch.setattr(questions, "on_terminal", lambda: True)
     typed = [ADDRESS, "token", "machine", "kv", "wrong", "db=shop/db:password@api", ""]
     result = _init(config, typed="\n".join(typed) + "\n")
     assert result.exit_code == 0, result.output
@@ -117,8 +116,7 @@ def test_missing_answers_are_prompted_on_a_terminal(
 
 
 def test_the_stack_is_offered_first(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (command, questions):
-        monkeypatch.setattr(module, "on_terminal", lambda: True)
+    monkeypatch.setattr(questions, "on_terminal", lambda: True)
     result = _init(config, typed=f"{ADDRESS}\n\n\n\n\n")
     assert result.exit_code == 0, result.output
     assert is_guarded(config.with_suffix(".yml").read_text())
