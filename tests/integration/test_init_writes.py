@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from bridge.cli import cli
-from bridge.cli.init import networks
+from bridge.cli.init import environment
 from bridge.errors import BridgeError
 from tests.docs.pages import tools
 from tests.support.vault import VaultServer
@@ -134,7 +134,7 @@ def test_a_named_token_goes_to_another_address_only_with_consent(administrator, 
 
     assert "add --yes" in init().stderr
     with monkeypatch.context() as patch:
-        patch.setattr(networks, "on_terminal", lambda: True)
+        patch.setattr(environment, "on_terminal", lambda: True)
         assert init(answer="n\n").exit_code != 0
         assert uses_left() == 1000
         assert "secret_id: written" in init(answer="y\n").stderr
