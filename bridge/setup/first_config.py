@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from dataclasses import field as made_by
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from bridge.encode.yaml import inline
 from bridge.model.configuration.auth import METHODS
@@ -128,127 +130,19 @@ def yaml_scalar(text: str) -> str:
     return text if _URL.fullmatch(text) else inline(text)
 
 
-_HEAD = """\
-# Configuration of vault-swarm-bridge, written by `vault-bridge init`. It holds no credentials.
-# Commented-out keys show their defaults. All keys: docs/reference/configuration.md
-# Run `vault-bridge check` to find problems, and `vault-bridge plan` to preview changes.
-"""
-
-_POLL = """\
-poll:
-  # at_rest: 30s            # a write to a KV path is noticed up to this much later
-  # interval: auto          # a duration replaces at_rest, and slows lease lookups too
-  # trigger: {trigger}   # off by default; a write to this path starts a poll
-"""
-
-_REST = """\
-rollout:
-  on_finished_job: scale_to_zero   # update a finished job, such as a migration, at 0 replicas,
-                            # so that it runs again only at the next deploy (default: hold)
-#   max_in_flight: 5        # services updated at the same time (default: 5, or 25% if that is more)
-#   bake: 30s               # how long all tasks must stay up; one must outlast its health check
-#   timeout: 10m            # a rollout fails after this long without progress
-#   on_failure: service     # roll back only the service that failed; `all` rolls back every service
-# retain:
-#   versions: 2             # how many versions of each secret to keep, including the current one
-#   min_age: 24h            # never remove a version that is younger than this
-"""
-
-_EXAMPLE = """\
-secrets:
-#   db_password:            # becomes the Docker secrets db_password_v1, db_password_v2, ...
-#     kv: {{mount: {mount}, path: shop/db, field: password}}
-#     alias: true           # also keep a Docker secret db_password up to date, for stack files
-"""
-
-
 def config_text(answers: Answers) -> str:
     """Return the whole file. The parser decides whether the answers are valid."""
-    lines = [_HEAD, f"instance: {yaml_scalar(answers.instance)}"]
-    lines += ["# Bridges with different instance names never touch each other's secrets."]
-    lines += ["", *_vault_lines(answers), "", *_docker_lines(answers), ""]
-    lines += [HTTP_CONFIG_LINE, ""] if answers.publish else []
-    trigger = inline({"mount": answers.mount, "path": "bridge-trigger"})
-    lines += [_POLL.format(trigger=trigger), _REST, *_secret_lines(answers)]
-    return "\n".join(lines).rstrip("\n") + "\n"
-
-
-def _vault_lines(answers: Answers) -> Iterator[str]:
-    yield "vault:"
-    yield f"  address: {yaml_scalar(answers.address)}"
-    if answers.namespace:
-        yield f"  namespace: {yaml_scalar(answers.namespace)}   # for the login and all paths"
-    if answers.ca:
-        ca_file = answers.file("vault_ca") if answers.stack else answers.ca
-        yield f"  ca_file: {yaml_scalar(ca_file)}   # the CA that signed Vault's certificate"
-    yield from (f"  {key}: {yaml_scalar(value)}" for key, value in answers.vault_keys.items())
-    yield "  auth:                     # the files are read again when they change"
-    yield f"    method: {answers.method}"
-    if answers.role and METHODS[answers.method].takes_role:
-        yield f"    role: {yaml_scalar(answers.role)}"
-    for key, part in CREDENTIALS[answers.method]:
-        yield f"    {key}: {yaml_scalar(answers.file(part))}"
-    if answers.auth_mount and METHODS[answers.method].logs_in:
-        yield f"    mount: {yaml_scalar(answers.auth_mount)}"
-    if answers.secret_id_ttl and answers.method == "approle":
-        yield f"    secret_id_ttl: {yaml_scalar(answers.secret_id_ttl)}   # 0s: no expiry"
-    off = "" if answers.databases else "# "
-    yield f"  {off}custody: {{}}             # for database roles: each lease gets its own token"
-    yield "  status:                   # write each rotation's result to Vault, for `wait`"
-    yield f"    mount: {yaml_scalar(answers.mount)}"
-    yield "    prefix: bridge-status"
-    yield "    # annotate: false       # true: also write it to each KV path's custom metadata"
-    requests = inline({"mount": answers.mount, "prefix": "bridge-requests"})
-    yield f"  # requests: {requests}   # approve, pause, resume and retry through Vault"
-    yield "  # max_rps: 50             # maximum requests per second to Vault"
-
-
-def _docker_lines(answers: Answers) -> Iterator[str]:
-    yield "docker:"
-    host = PROXY_ADDRESS if answers.stack else answers.docker_host
-    why = "the filtering proxy's socket" if answers.stack else "a swarm manager"
-    yield f"  host: {yaml_scalar(host)}   # {why}"
-    if not answers.stack:
-        yield from (f"  {key}: {yaml_scalar(file)}" for key, file in answers.docker_tls.items())
-
-
-def _secret_lines(answers: Answers) -> Iterator[str]:
-    if not (answers.secrets or answers.databases):
-        yield _EXAMPLE.format(mount=yaml_scalar(answers.mount))
-        return
-    yield "secrets:                    # NAME becomes the Docker secrets NAME_v1, NAME_v2, ..."
-    for secret in answers.secrets:
-        field = f", field: {yaml_scalar(secret.field)}" if secret.field else ""
-        source = (
-            f"mount: {yaml_scalar(answers.mount)}, path: {yaml_scalar(secret.vault_path)}{field}"
-        )
-        yield f"  {yaml_scalar(secret.name)}:"
-        yield f"    kv: {{{source}}}"
-        if not secret.field:
-            yield "    format: json            # all fields as one JSON object; or dotenv"
-        yield from _alias_and_service_lines(secret, answers)
-    for secret in answers.databases:
-        source = (
-            f"mount: {yaml_scalar(answers.database_mount)}, role: {yaml_scalar(secret.vault_path)}"
-        )
-        yield f"  {yaml_scalar(secret.name)}:"
-        yield f"    database: {{{source}}}   # each rotation creates a new database user"
-        yield "    # lease: {rotate_before: 33%, grace: 30s}"
-        yield '    format: json            # {"password": ..., "username": ...}; or a template'
-        yield from _alias_and_service_lines(secret, answers)
-
-
-def _alias_and_service_lines(secret: InitialSecret, answers: Answers) -> Iterator[str]:
-    # Not in `defaults`: that would reach the bridge's own credential, once somebody adds it.
-    if answers.has_alias(secret):
-        yield "    alias: true             # keep a Docker secret NAME up to date, for stack files"
-    if not secret.services:
-        yield "    services: {}            # unlisted services that use it are updated too"
-        return
-    yield "    services:               # {} keeps the service's target, uid, gid and mode; a new"
-    yield '                            # file gets {target: NAME, uid: "0", gid: "0", mode: "0444"}'
-    for service in secret.services:
-        yield f"      {yaml_scalar(service)}: {{}}"
+    return render_template(
+        "configuration",
+        answers=answers,
+        method=METHODS[answers.method],
+        credentials=CREDENTIALS[answers.method],
+        ca_file=answers.file("vault_ca") if answers.stack else answers.ca,
+        proxy_address=PROXY_ADDRESS,
+        http_line=HTTP_CONFIG_LINE,
+        requests=inline({"mount": answers.mount, "prefix": "bridge-requests"}),
+        trigger=inline({"mount": answers.mount, "path": "bridge-trigger"}),
+    )
 
 
 LOOPBACK_ADVICE = (
@@ -260,4 +154,25 @@ LOOPBACK_ADVICE = (
 
 def reaches_only_own_container(host: str) -> bool:
     """Return whether a task that connects to a host reaches only itself."""
-    return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound
+    return is_loopback(host) or host in ("0.0.0.0", "::")
+
+
+def render_template(name: str, **values: object) -> str:
+    """Return the text of a file in ``templates``, with these values filled in."""
+    environment = Environment(
+        loader=PackageLoader("bridge.setup", "templates"),
+        # Swarm's own templates, which the stack uses, have Jinja's usual braces.
+        block_start_string="[%",
+        block_end_string="%]",
+        variable_start_string="[[",
+        variable_end_string="]]",
+        comment_start_string="[#",
+        comment_end_string="#]",
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+        undefined=StrictUndefined,
+        autoescape=False,
+    )
+    environment.filters["scalar"] = yaml_scalar
+    return environment.get_template(f"{name}.yml.j2").render(values)

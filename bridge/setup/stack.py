@@ -1,15 +1,13 @@
-"""Builds the bridge's own stack from the files in ``stack_parts``, for a first configuration."""
+"""Builds the bridge's own stack from the files in ``templates``, for a first configuration."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from jinja2 import Environment, PackageLoader, StrictUndefined
-
 from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.configuration.settings import vault_policy_and_role_name
-from bridge.setup.first_config import CREDENTIALS, Answers
+from bridge.setup.first_config import CREDENTIALS, Answers, render_template
 
 PREFIX = "vault_"
 """Default prefix of the names of the bridge's own Docker secrets."""
@@ -57,7 +55,7 @@ def stack_text(
     for purpose, name in names.items():
         if name != f"{PREFIX}{purpose}":
             secret_entries[purpose] = f", name: {inline(escape_dollars(name))}"
-    return render_stack_template(
+    return render_template(
         "stack",
         secrets=secret_entries,
         config_file=inline(escape_dollars(f"./{config}")),
@@ -65,26 +63,6 @@ def stack_text(
         port=port,
         networks=network_entries,
     )
-
-
-def render_stack_template(name: str, **values: object) -> str:
-    """Return the text of a file in ``stack_parts``, with these values filled in."""
-    environment = Environment(
-        loader=PackageLoader("bridge.setup", "stack_parts"),
-        # Swarm's own templates, which the stack uses, have Jinja's usual braces.
-        block_start_string="[%",
-        block_end_string="%]",
-        variable_start_string="[[",
-        variable_end_string="]]",
-        comment_start_string="[#",
-        comment_end_string="#]",
-        trim_blocks=True,
-        lstrip_blocks=True,
-        keep_trailing_newline=True,
-        undefined=StrictUndefined,
-        autoescape=False,  # noqa: S701 - YAML; callers quote their values
-    )
-    return environment.get_template(f"{name}.yml.j2").render(values)
 
 
 def commands_to_create_login_secrets(answers: Answers, prefix: str = PREFIX) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from bridge.model.swarm.service import GUARD_LABEL
-from bridge.setup.stack import render_stack_template
+from bridge.setup.first_config import render_template
 
 SERVICE = "proxy"
 
@@ -29,7 +29,7 @@ def stack_with_guard(stack: str) -> str | None:
         None if it is not laid out as ``init`` writes it.
     """
     # The service comes first, then the Docker config with HAProxy's rules.
-    replacements = [render_stack_template("guard"), ""]
+    replacements = [render_template("guard"), ""]
     if len(_HAPROXY_SERVICE.findall(stack)) != len(replacements) or "&service" not in stack:
         return None
     if not stack.find("\nservices:") < stack.find("\n  proxy:") < stack.find("\nconfigs:"):
