@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
-from bridge.check.credentials import check_credentials, check_rights_for_credentials_without_entry
+from bridge.check.contents import check_templates_fit_credentials, check_templates_read_fields
+from bridge.check.credentials import (
+    check_credentials,
+    check_rights_for_credentials_without_entry,
+    check_windows,
+)
 from bridge.check.logins_and_probes import (
     check_precheck_database_drivers,
     check_precheck_databases_are_reachable,
 )
-from bridge.check.outage import check_windows
 from bridge.check.outputs import (
     check_access_to_requests_in_vault,
     check_audit,
@@ -19,7 +23,6 @@ from bridge.check.outputs import (
     check_status_can_be_written_to_vault,
 )
 from bridge.check.swarm import check_swarm
-from bridge.check.templates import check_templates_fit_credentials, check_templates_read_fields
 from bridge.check.vault import check_vault
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from posixpath import basename, normpath
 from typing import Any, TypeVar
 
-from bridge.check.adoption import hold_message_with_adoption_advice
+from bridge import encode
 from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
@@ -32,11 +32,12 @@ from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.files import service_files_of
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
+from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
 from bridge.model.advice.sentences import format_steps
-from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret
+from bridge.model.advice.table import UNMAP_REPLACED_SECRET, USUAL_STEPS
+from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret, FileFields
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.configuration.settings import Settings
@@ -50,6 +51,7 @@ from bridge.model.swarm.fingerprint import TEMPLATE_HASH_KEY
 from bridge.model.swarm.nodes import Node
 from bridge.model.swarm.restart_risks import writable_mounts
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
@@ -508,3 +510,36 @@ def _host_ports(spec: Json) -> list[str]:
         for port in ports
         if port.get("PublishMode") == "host" and port.get("PublishedPort")
     ]
+
+
+def hold_message_with_adoption_advice(
+    hold: Hold,
+    secret: DesiredSecret,
+    files: Iterable[FileFields],
+    service: Service,
+    view: SwarmView,
+) -> str:
+    """Return the message for a hold on a service's files."""
+    targets = {file.target or secret.name for file in files}
+    hand_made = [
+        reference
+        for reference in service.references
+        if reference.target in targets and not view.is_managed(reference.secret_id)
+    ]
+    if hold.reason != Reason.TARGET_TAKEN:
+        return f"{hold.reason}: {hold.message}"
+    if not hand_made:
+        return f"{hold.reason}: {hold.message}; {format_steps([UNMAP_REPLACED_SECRET])}"
+    name, target = hand_made[0].secret_name, hand_made[0].target
+    if why_not_adoptable(secret):
+        step = "list it in `adopt_names`"
+    else:
+        step = f"run `{encode.shell('vault-bridge', 'adopt', secret.name, '--pattern', name)}`"
+    message = (
+        f"it is not rolled, since it has the hand-made {name} under the target {target}"
+        f" ({hold.reason}): if that is a version of {secret.name}, {step};"
+        " otherwise give another `target`, or remove the service from `services`"
+    )
+    docker_secret = view.secret_by_id.get(hand_made[0].secret_id)
+    warning = warning_that_deploy_undoes_adoption(docker_secret) if docker_secret else None
+    return f"{message}. But first edit the stack: {warning}" if warning else message

@@ -39,9 +39,9 @@ from bridge.cli import (
     sync,
     wait,
 )
+from bridge.cli.help import CommandsByTask
 from bridge.cli.init import command as init
 from bridge.cli.output import say
-from bridge.cli.overview import CommandsByTask
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.errors import BridgeError, ConfigError, Exit
 from bridge.model.reporting.events import Event
@@ -151,7 +151,7 @@ def main() -> NoReturn:
         sys.exit(Exit.USAGE)
     except click.Abort:
         sys.exit(Exit.UNEXPECTED)
-    except Exception as error:  # noqa: BLE001 - the last resort
+    except Exception as error:  # noqa: BLE001 - a driver's error, whose text may hold anything
         if getattr(error, "errno", None) == errno.ENOSPC:
             _print_error("Error: the disk to write to is full")
             sys.exit(Exit.UNEXPECTED)

@@ -17,8 +17,7 @@ from typing import IO, Any
 import click
 
 from bridge import encode
-from bridge.cli.atomic_write import write_atomically
-from bridge.cli.output import say
+from bridge.cli.output import say, write_atomically
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
 from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import Configuration, load
@@ -37,10 +36,11 @@ from bridge.operate.copy_values import (
     CopyOutcome,
     CopyResult,
     SwarmToVaultCopier,
+    ValueInUse,
     auto_deletion_warning,
     require_kv2,
+    values_in_use,
 )
-from bridge.operate.locate import ValueInUse, values_in_use
 from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault

@@ -34,8 +34,8 @@ from bridge.operate.adopt import (
     compare_with_vault,
     forecast_adoption,
 )
+from bridge.operate.copy_values import hand_made_secrets_in_use
 from bridge.operate.follow import wait_for_request
-from bridge.operate.locate import hand_made_secrets_in_use
 from bridge.operate.requests import Operator
 from bridge.report.findings import print_each_finding
 from bridge.report.terminal.rows import TerminalRow, print_rows

@@ -13,14 +13,14 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 import click
-from click.shell_completion import CompletionItem, get_completion_class
+from click.shell_completion import BashComplete, CompletionItem, FishComplete, ZshComplete
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
 
-SHELLS = ("bash", "zsh", "fish")
+SHELLS = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
 COMPLETION_TIMEOUT = 2.0
 """Timeout in seconds for collecting names."""
 
@@ -30,7 +30,7 @@ _ZSH_PREAMBLE = "(( $+functions[compdef] )) || { autoload -Uz compinit && compin
 
 
 @command
-@click.argument("shell", type=click.Choice(SHELLS))
+@click.argument("shell", type=click.Choice(tuple(SHELLS)))
 @click.pass_obj
 def completion(options: Options, *, shell: str) -> None:
     """Print the script that lets a shell complete commands, options and names of secrets.
@@ -38,10 +38,7 @@ def completion(options: Options, *, shell: str) -> None:
     It also completes names of files. Names of secrets come from the configuration that `-c` or
     `$BRIDGE_CONFIG` names.
     """
-    completion_class = get_completion_class(shell)
-    if completion_class is None:
-        raise click.UsageError(f"this installation has no completion for {shell}")
-    completer = completion_class(click.Group(), {}, "vault-bridge", "_VAULT_BRIDGE_COMPLETE")
+    completer = SHELLS[shell](click.Group(), {}, "vault-bridge", "_VAULT_BRIDGE_COMPLETE")
     script = completer.source_template % completer.source_vars()
     if shell == "zsh":
         script = f"{_ZSH_PREAMBLE}\n{script}"

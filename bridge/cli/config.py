@@ -18,7 +18,7 @@ from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_
 from bridge.errors import ConfigError, ConfigProblem
 
 if TYPE_CHECKING:
-    from bridge.setup.from_compose import ConvertedSecrets
+    from bridge.setup.convert import ConvertedSecrets
     from bridge.setup.stack_file import Stack
 
 
@@ -110,7 +110,7 @@ def convert(
     proposals, so correct them.
     """
     from bridge.cli.proposed_mount import proposed_mount
-    from bridge.setup import from_compose
+    from bridge.setup import convert as conversion
 
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
         raise click.UsageError("--path may have {stack} and {name}, and no other braces")
@@ -121,7 +121,7 @@ def convert(
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
     if mount is None:
         mount = proposed_mount(options, "To use another one, give --mount")
-    result = from_compose.convert(
+    result = conversion.convert(
         compose_stack, mount, path, field, alias=not no_alias, services=not no_services
     )
     _validate_secret_entries(result.secrets)
@@ -199,7 +199,7 @@ def _read_running_stack(options: Options, name: str) -> Stack:
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
     from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
-    from bridge.setup.from_swarm import running_stack, stack_of
+    from bridge.setup.convert import running_stack, stack_of
 
     configuration = options.load(swarm_only=True)
     desired = configuration.desired

@@ -16,18 +16,20 @@ from typing import Any, NoReturn
 
 import click
 
-from bridge.check import Level
+from bridge.check import check
 from bridge.check.folder_lists import POLLING
-from bridge.check.standing_errors import downgrade_standing_errors
-from bridge.check.summary import with_one_line_for_each_gist
-from bridge.cli.atomic_write import file_has_content, write_atomically
+from bridge.check.summary import is_about_the_installation, with_one_line_for_each_gist
 from bridge.cli.check import findings_to_print, run_checks
 from bridge.cli.init.questions import on_terminal
 from bridge.cli.init.stack import replace_haproxy_with_guard, stack_before_and_after_guard
-from bridge.cli.output import say
+from bridge.cli.output import file_has_content, say, write_atomically
 from bridge.cli.shared import Options, console, open_loop, print_json
+from bridge.config import Configuration
+from bridge.config.load import configuration_of
+from bridge.config.yaml_file import parse_yaml_text
 from bridge.decide.preview.forecast import forecast_changes
-from bridge.errors import Exit, SwarmError
+from bridge.errors import ConfigError, Exit, SwarmError
+from bridge.model.reporting.findings import Finding, Level
 from bridge.report.findings import print_findings
 from bridge.report.status.origin import leader_json
 from bridge.report.status.plan import print_plan
@@ -211,3 +213,42 @@ def _wait_and_finish_deploy(
         print_json({"deployed": True, "leader": leader_json(leader)})
     else:
         say(f"Deployed. The bridge on {leader.host} leads. Next: `vault-bridge status`")
+
+
+def downgrade_standing_errors(
+    findings: list[Finding], edited: Configuration, file: str, deployed_content: bytes | None
+) -> list[Finding]:
+    """Return the findings, with the errors that the deployed configuration has too as warnings.
+
+    Say that one team has deleted its value in Vault. That must not stop another team's new entry.
+
+    Args:
+        file: The path of the edited configuration.
+    """
+    if not deployed_content or max(finding.code for finding in findings) != Exit.HELD:
+        return findings  # a refused login must not be repeated: it counts towards a lockout
+    if not any(map(_is_about_one_secret_or_service, findings)):
+        return findings
+    try:
+        deployed = configuration_of(parse_yaml_text(file, decode(deployed_content)), os.environ)
+    except ConfigError:
+        return findings
+    before, after = deployed.settings.vault, edited.settings.vault
+    if (before.address, before.namespace) != (after.address, after.namespace):
+        return findings  # what that server lacks, the running bridge may have
+
+    # Only the edited file's login is at hand.
+    standing = {(f.where, f.message) for f in check(deployed.desired, edited.settings, time.time())}
+    return [
+        replace(finding, level=Level.WARNING, code=Exit.DONE)
+        if _is_about_one_secret_or_service(finding) and (finding.where, finding.message) in standing
+        else finding
+        for finding in findings
+    ]
+
+
+def _is_about_one_secret_or_service(finding: Finding) -> bool:
+    """Return whether a finding is an error that no new image, login or network can have caused."""
+    if finding.code != Exit.HELD or finding.missing or finding.unreachable:
+        return False
+    return finding.where.startswith("trees") or not is_about_the_installation(finding)

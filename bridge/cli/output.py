@@ -1,8 +1,10 @@
-"""Prints the plain messages of commands."""
+"""Prints the plain messages of commands, and writes their files."""
 
 from __future__ import annotations
 
+import os
 import sys
+from pathlib import Path
 
 import click
 
@@ -23,3 +25,32 @@ def print_csv(text: str) -> None:
     text = encode.terminal(text) if sys.stdout.isatty() else text
     # Print bytes: in a pipe, click would strip anything like a colour code from text.
     click.echo(text.encode(errors="backslashreplace"), nl=False)
+
+
+def file_has_content(file: Path, data: bytes) -> bool:
+    """Return whether a file exists with exactly this content."""
+    try:
+        return file.read_bytes() == data
+    except OSError:
+        return False
+
+
+def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
+    """Write a file atomically: a concurrent reader sees either the old or the new content.
+
+    Raises ``click.UsageError`` if the file cannot be written.
+    """
+    import tempfile
+
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")
+        try:
+            with os.fdopen(descriptor, "wb") as stream:
+                stream.write(data)
+                os.fchmod(descriptor, mode)
+            Path(name).replace(file)
+        finally:
+            Path(name).unlink(missing_ok=True)
+    except OSError as error:
+        raise click.UsageError(f"{file}: cannot be written ({error.strerror})") from None

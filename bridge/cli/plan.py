@@ -105,7 +105,7 @@ def plan(
 
 def _write_plan(out: Path, text: str) -> None:
     """Write a plan to a file that only its owner can read, or to stdout."""
-    from bridge.cli.atomic_write import write_atomically
+    from bridge.cli.output import write_atomically
 
     if out == STDIO:
         click.echo(text, nl=False)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from rich.cells import cell_len
 from rich.control import Control
@@ -13,17 +12,15 @@ from rich.live import Live
 from rich.segment import ControlType
 from rich.text import Text
 
+from bridge.config import Configuration
 from bridge.decide.status.advice_facts import settings_already_configured
 from bridge.encode.console import TextConsole
+from bridge.model.advice.step import Setting
+from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.plan import CycleReport
 from bridge.report.terminal.live_lines import live_lines, name_column_width, roll_line
 from bridge.report.terminal.progress import LiveProgress, updated_progress
 from bridge.report.terminal.rows import DONE, HELD, print_wrapped
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.advice.step import Setting
-    from bridge.model.cycle.conditions import Condition
-    from bridge.model.cycle.plan import CycleReport
 
 REFRESHES_PER_SECOND = 2.0
 """Refreshes per second; the elapsed times keep counting between cycles."""

@@ -17,7 +17,7 @@ import click
 from click.core import ParameterSource
 
 from bridge import encode
-from bridge.cli.examples import EXAMPLES
+from bridge.cli.help import EXAMPLES
 from bridge.cli.output import say
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
@@ -266,11 +266,7 @@ class OptionalValue(click.Option):
 
     def __init__(self, *args: Any, alone: str, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._alone = alone
-
-    def with_default_value(self, argument: str) -> str:
-        """Append the default value to an argument that is this option without a value."""
-        return f"{argument}={self._alone}" if argument in self.opts else argument
+        self.alone = alone
 
 
 class Duration(click.Option):
@@ -316,7 +312,7 @@ class _Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         for option in self.params:
             if isinstance(option, OptionalValue):
-                args = [option.with_default_value(argument) for argument in args]
+                args = [f"{arg}={option.alone}" if arg in option.opts else arg for arg in args]
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:

@@ -43,10 +43,22 @@ def json_schema() -> dict[str, Any]:
 
 def _field_docstrings() -> dict[tuple[str, str], str]:
     """Return the docstring of each model field, by model name and field name."""
-    models, docstrings = [Model], {}
+    models = [Model]
     for model in models:  # the list grows while iterating, to reach all subclasses
         models += model.__subclasses__()
-    for module in {model.__module__ for model in models}:
+    declared = dict(_declared_docstrings({model.__module__ for model in models}))
+    # An inherited field has the docstring of the nearest class, which comes last here.
+    return {
+        (model.__name__, name): declared[base.__name__, name]
+        for model in models
+        for base in reversed(model.__mro__)
+        for name in model.model_fields
+        if (base.__name__, name) in declared
+    }
+
+
+def _declared_docstrings(modules: set[str]) -> Iterator[tuple[tuple[str, str], str]]:
+    for module in modules:
         tree = ast.parse(inspect.getsource(sys.modules[module]))
         for class_def in (node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)):
             for field, text in pairwise(class_def.body):
@@ -56,21 +68,7 @@ def _field_docstrings() -> dict[tuple[str, str], str]:
                     and isinstance(text, ast.Expr)
                     and isinstance(text.value, ast.Constant)
                 ):
-                    docstring = inspect.cleandoc(str(text.value.value))
-                    docstrings[class_def.name, field.target.id] = docstring
-    _add_inherited_docstrings(docstrings, models)
-    return docstrings
-
-
-def _add_inherited_docstrings(
-    docstrings: dict[tuple[str, str], str], models: list[type[Model]]
-) -> None:
-    """Give each inherited field the docstring that it has in its base."""
-    for model in models:  # a base comes before its subclasses
-        for base in model.__bases__:
-            for name in getattr(base, "model_fields", ()):
-                if inherited := docstrings.get((base.__name__, name)):
-                    docstrings.setdefault((model.__name__, name), inherited)
+                    yield (class_def.name, field.target.id), inspect.cleandoc(str(text.value.value))
 
 
 def _format_field_for_json_schema(field: dict[str, Any]) -> dict[str, Any]:

@@ -32,8 +32,7 @@ def read_with_includes(file: str) -> YamlDocument:
         ConfigError: The file cannot be read or is not YAML. Other errors, including those of
             included files, are in ``problems``.
     """
-    main = read(file)
-    _drop_x_prefixed_keys(main.data)
+    main = _read_without_anchor_keys(file)
     patterns = main.data.get("include")
     loaded = {Path(file).resolve()}
     for index, pattern in enumerate(patterns if isinstance(patterns, list) else ()):
@@ -65,7 +64,7 @@ def _matching_files(folder: Path, pattern: str) -> Iterator[Path]:
 
 def _include_file(main: YamlDocument, file: str) -> None:
     try:
-        included = read(file)
+        included = _read_without_anchor_keys(file)
     except ConfigError as error:
         main.problems += error.problems
         return
@@ -73,7 +72,6 @@ def _include_file(main: YamlDocument, file: str) -> None:
     if main.values > MAX_VALUES:
         message = f"with this file the configuration exceeds the limit of {MAX_VALUES:,} values"
         raise ConfigError((ConfigProblem(file, 0, "", message),))
-    _drop_x_prefixed_keys(included.data)
     main.problems += included.problems
     for key, value in included.data.items():
         if key not in _INCLUDABLE_KEYS:
@@ -117,7 +115,8 @@ def _add_trees(main: YamlDocument, included: YamlDocument, trees: list[Any]) -> 
         merged.append(tree)
 
 
-def _drop_x_prefixed_keys(data: dict[str, Any]) -> None:
-    """Remove top-level ``x-...`` keys, which as in Compose only hold YAML anchors."""
-    for key in [key for key in data if key.startswith("x-")]:
-        del data[key]
+def _read_without_anchor_keys(file: str) -> YamlDocument:
+    """Leave out the top-level ``x-...`` keys, which as in Compose only hold YAML anchors."""
+    source = read(file)
+    source.data = {key: value for key, value in source.data.items() if not key.startswith("x-")}
+    return source

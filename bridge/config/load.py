@@ -28,9 +28,9 @@ from bridge.config.secrets import (
     Tree,
     precheck_of,
     probes_of,
+    service_rules,
     source_section_of,
 )
-from bridge.config.service_rules import service_rules
 from bridge.config.validation_errors import problems_from_pydantic
 from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError, ConfigProblem

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from bridge.config.schema import reserved_path_errors
-from bridge.config.secrets import probe_key_errors
-from bridge.config.service_rules import conflicting_service_keys
+from pydantic import TypeAdapter, ValidationError
+
+from bridge.config.schema import Requests, Status
+from bridge.config.secrets import conflicting_service_keys, probe_key_errors
 from bridge.config.yaml_file import YamlDocument
 from bridge.config.yaml_parser import Key
 from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
 from bridge.keys.durations import duration
-from bridge.keys.values import docker_host
+from bridge.keys.values import VaultFolder, docker_host
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.settings import is_loopback, listen_address
 from bridge.model.configuration.window import Window
@@ -135,36 +137,34 @@ def _name_clashes(data: dict[str, Any]) -> ValidationErrors:
             yield ("secrets", name), message
 
 
-def _source_kinds_of_secret(secret: object) -> list[AnyKind]:
-    """Return the kinds of sources that a secret names; an empty section counts as absent."""
-    return [kind for kind in kinds.KINDS if as_mapping(secret).get(kind.key) is not None]
-
-
-def _source_count_errors(data: dict[str, Any]) -> ValidationErrors:
+def _source_errors(data: dict[str, Any]) -> ValidationErrors:
+    """Yield the errors in the choice of each source, and those that its kind finds."""
     keys = [f"`{kind.key}`" for kind in kinds.KINDS]
     needed = f"exactly one of {', '.join(keys[:-1])} or {keys[-1]} is needed"
-    for name, secret in as_mapping(data.get("secrets")).items():
-        given = [kind.key for kind in _source_kinds_of_secret(secret)]
-        if len(given) != 1:
-            detail = f"found {' and '.join(given)}" if given else "none is given"
-            yield ("secrets", name), f"{needed}; {detail}"
-
-
-def _errors_from_source_kinds(data: dict[str, Any]) -> ValidationErrors:
-    """Yield the errors that each kind finds within and between its secrets.
-
-    A secret that names several kinds is checked by the first, since their errors would contradict.
-    """
     by_kind: dict[str, dict[str, dict[str, Any]]] = {kind.key: {} for kind in kinds.KINDS}
     for name, secret in as_mapping(data.get("secrets")).items():
-        configured = _source_kinds_of_secret(secret)
-        if not configured:
-            continue  # reported by ``_source_count_errors``
-        kind = configured[0]
+        # An empty section counts as absent.
+        given = [kind for kind in kinds.KINDS if as_mapping(secret).get(kind.key) is not None]
+        if not given:
+            yield ("secrets", name), f"{needed}; none is given"
+            continue
+        if given[1:]:
+            yield ("secrets", name), f"{needed}; found {' and '.join(k.key for k in given)}"
+        kind = given[0]  # the errors of several kinds would contradict each other
         by_kind[kind.key][name] = secret
         yield from kind.config_errors(name, secret_for_kind_checks(secret), data)
+        if not any(each.source_type.leased for each in given):
+            yield from _misplaced_lease_errors(name, secret, kind)
     for kind in kinds.KINDS:
         yield from kind.conflicts(by_kind[kind.key])
+
+
+def _misplaced_lease_errors(name: str, secret: dict[str, Any], kind: AnyKind) -> ValidationErrors:
+    leased = ", ".join(f"`{each.key}`" for each in kinds.KINDS if each.source_type.leased)
+    for key, supported in (("lease", leased), ("precheck", "`database` and `static`")):
+        if key in secret:
+            message = f"a version from `{kind.key}` has no lease: this is for {supported}"
+            yield ("secrets", name, key), message
 
 
 def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
@@ -179,19 +179,6 @@ def _tree_errors(data: dict[str, Any]) -> ValidationErrors:
             if subkey[0] == "kv":
                 subkey = subkey[1:]  # a tree has ``field`` at its top level
             yield ("trees", index, *subkey), message
-
-
-def _lease_errors(data: dict[str, Any]) -> ValidationErrors:
-    leased = ", ".join(f"`{kind.key}`" for kind in kinds.KINDS if kind.source_type.leased)
-    supported_by = {"lease": leased, "precheck": "`database` and `static`"}
-    for name, secret in as_mapping(data.get("secrets")).items():
-        given = _source_kinds_of_secret(secret)
-        if not given or any(kind.source_type.leased for kind in given):
-            continue
-        for key, supported in supported_by.items():
-            if key in as_mapping(secret):
-                message = f"a version from `{given[0].key}` has no lease: this is for {supported}"
-                yield ("secrets", name, key), message
 
 
 def _max_age_errors(data: dict[str, Any]) -> ValidationErrors:
@@ -223,43 +210,29 @@ class _ServiceFile(NamedTuple):
     target: str
 
 
-class _ServiceFileIndex:
-    """The files of one service, indexed by path and by each parent folder."""
-
-    def __init__(self) -> None:
-        self._by_path: dict[str, _ServiceFile] = {}
-        self._by_folder: dict[str, _ServiceFile] = {}
-
-    def first_clash(self, target: str) -> _ServiceFile | None:
-        """Return the first file that is at a target's path, below it, or at a parent folder."""
-        path = mount_path_of(target)
-        clashes = [self._by_path.get(path), self._by_folder.get(path)]
-        clashes += [self._by_path.get(folder) for folder in _parent_folders(path)]
-        return min(filter(None, clashes), default=None)
-
-    def add(self, secret: str, target: str) -> None:
-        file = _ServiceFile(len(self._by_path), secret, target)
-        path = mount_path_of(target)
-        self._by_path.setdefault(path, file)
-        for folder in _parent_folders(path):
-            self._by_folder.setdefault(folder, file)
-
-
 def _parent_folders(path: str) -> Iterator[str]:
     while path := path.rpartition("/")[0]:
         yield path
 
 
 def _target_clashes(data: dict[str, Any]) -> ValidationErrors:
-    by_service: dict[str, _ServiceFileIndex] = {}
+    """Yield an error for each file at the path of another file, below one, or above one."""
+    # The first file at, or below, each path of each service.
+    files: dict[tuple[str, str], _ServiceFile] = {}
+    folders: dict[tuple[str, str], _ServiceFile] = {}
     for name, secret in as_mapping(data.get("secrets")).items():
         for service, entries in as_mapping(as_mapping(secret).get("services")).items():
-            files = by_service.setdefault(service, _ServiceFileIndex())
             for subkey, target in _file_targets_of_service(name, secret, entries):
-                if other := files.first_clash(target):
+                path = service, mount_path_of(target)
+                parents = [(service, folder) for folder in _parent_folders(path[1])]
+                clashes = (files.get(path), folders.get(path), *map(files.get, parents))
+                if other := min(filter(None, clashes), default=None):
                     key = ("secrets", name, "services", service, *subkey, "target")
                     yield key, _clash_message(name, service, target, other)
-                files.add(name, target)
+                file = _ServiceFile(len(files), name, target)
+                files.setdefault(path, file)
+                for parent in parents:
+                    folders.setdefault(parent, file)
 
 
 def _file_targets_of_service(
@@ -290,34 +263,60 @@ def _clash_message(name: str, service: str, target: str, other: _ServiceFile) ->
     return f"`{other.secret}` has this target in {service} too; give one of them another `target`"
 
 
+_SOURCE_PATHS = (("secrets", "*", "kv", "path"), ("secrets", "*", "lease", "rotate_on", "path"))
+_TRIGGER_PATH = ("poll", "trigger", "path")
+_OWN_FOLDERS: tuple[tuple[str, type[Status | Requests], str], ...] = (
+    ("status", Status, "the bridge writes and deletes its status"),
+    ("requests", Requests, "people write requests to the bridge"),
+)
+
+
 def _trigger_errors(data: dict[str, Any]) -> ValidationErrors:
-    trigger = _mount_and_path(as_mapping(data.get("poll")).get("trigger"))
-    if not all(trigger):
-        return
-    for pattern in (("secrets", "*", "kv"), ("secrets", "*", "lease", "rotate_on")):
-        for key, section in _find_keys_matching(data, pattern):
-            if _mount_and_path(section) == trigger:
+    for _, trigger in _kv_paths(data, _TRIGGER_PATH):
+        for key, path in _kv_paths(data, *_SOURCE_PATHS):
+            if path == trigger:
                 message = f"each write here would rotate `{key[1]}`: choose an unused path"
                 yield ("poll", "trigger"), message
 
 
-def _mount_and_path(section: object) -> tuple[str, str]:
-    mount = str(as_mapping(section).get("mount", ""))
-    path = str(as_mapping(section).get("path", ""))
-    return mount.strip("/"), path.strip("/")
+def _reserved_path_errors(data: dict[str, Any]) -> ValidationErrors:
+    """Yield an error for each configured path within the folder of the status or the requests."""
+    folders: dict[str, tuple[str, str]] = {}
+    for name, model, purpose in _OWN_FOLDERS:
+        with suppress(ValidationError):  # it is absent, or the schema reports it
+            section = model.model_validate(as_mapping(data.get("vault")).get(name))
+            folders[name] = f"{section.mount}/{section.prefix}/", purpose
+    for name, (folder, purpose) in folders.items():
+        paths = _kv_paths(data, *_SOURCE_PATHS, ("trees", "*", "kv", "prefix"), _TRIGGER_PATH)
+        others = {("vault", n): f.rstrip("/") for n, (f, _) in folders.items() if n != name}
+        for key, path in (*paths, *others.items()):
+            if f"{path}/".startswith(folder):
+                problem = f"{path} overlaps {folder}, where {purpose}"
+                yield key, f"{problem}: choose another `vault.{name}.prefix`"
+
+
+def _kv_paths(data: dict[str, Any], *patterns: tuple[str, ...]) -> Iterator[tuple[Key, str]]:
+    """Yield each matching key that has a valid KV path or prefix, and its ``MOUNT/PATH``."""
+    normalize = TypeAdapter(VaultFolder).validate_python
+    for *parents, last in patterns:
+        for key, section in _find_keys_matching(data, tuple(parents)):
+            with suppress(ValidationError):
+                parts = [normalize(as_mapping(section).get(part)) for part in ("mount", last)]
+                yield (*key, last), "/".join(parts)
 
 
 def _find_keys_matching(
     data: object, pattern: tuple[str, ...], prefix: Key = ()
 ) -> Iterator[tuple[Key, Any]]:
-    """Yield the keys that match a pattern, with their values. ``*`` matches any one name."""
+    """Yield the keys that match a pattern, with their values. ``*`` is any name or index."""
     if not pattern:
         yield prefix, data
         return
     first, rest = pattern[0], pattern[1:]
     section = as_mapping(data)
     if first == "*":
-        for name, value in section.items():
+        children = enumerate(data) if isinstance(data, list) else section.items()
+        for name, value in children:
             yield from _find_keys_matching(value, rest, (*prefix, name))
     elif first in section:
         yield from _find_keys_matching(section[first], rest, (*prefix, first))
@@ -510,16 +509,14 @@ _RULES = (
     _window_errors,
     probe_key_errors,
     _name_clashes,
-    _source_count_errors,
-    _errors_from_source_kinds,
+    _source_errors,
     file_errors,
     _alias_errors,
     _clashes_in_adopt_names,
     _keystore_errors,
     _tree_errors,
-    _lease_errors,
     _max_age_errors,
     _target_clashes,
     conflicting_service_keys,
-    reserved_path_errors,
+    _reserved_path_errors,
 )

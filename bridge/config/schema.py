@@ -4,15 +4,21 @@ from __future__ import annotations
 
 import glob
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from functools import cache
 from typing import Annotated, Any, Literal
 
-from pydantic import Field, TypeAdapter, ValidationError, create_model
+from pydantic import Field, create_model
 
 from bridge.config.defaults import Defaults
-from bridge.config.secrets import Discovery, Secret, Tree, Verify, secret_model
-from bridge.config.service_rules import OnFinishedJob, RolloutServiceKeys
+from bridge.config.secrets import (
+    Discovery,
+    OnFinishedJob,
+    RolloutServiceKeys,
+    Secret,
+    Tree,
+    Verify,
+    secret_model,
+)
 from bridge.keys.base import Model, Text
 from bridge.keys.values import (
     AUTO,
@@ -35,7 +41,6 @@ from bridge.keys.values import (
     ServerName,
     ServicePattern,
     VaultAddress,
-    VaultFolder,
     VaultPath,
 )
 from bridge.model.configuration.auth.approle import AppRole
@@ -43,7 +48,6 @@ from bridge.model.configuration.auth.cert import CertLogin
 from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.sources.kind import AnyKind
-from bridge.sources.validation import ValidationErrors, as_mapping
 
 
 class Status(Model):
@@ -65,48 +69,6 @@ class Requests(Model):
     """Mount of a KV v2 engine."""
     prefix: VaultPath = "bridge-requests"
     """Folder below the mount, used for nothing else. Each instance reads `PREFIX/INSTANCE`."""
-
-
-_OWN_FOLDERS: tuple[tuple[str, type[Status | Requests], str], ...] = (
-    ("status", Status, "the bridge writes and deletes its status"),
-    ("requests", Requests, "people write requests to the bridge"),
-)
-
-
-def reserved_path_errors(data: dict[str, Any]) -> ValidationErrors:
-    """Yield an error for each configured path within the folder of the status or the requests."""
-    folders: dict[str, tuple[str, str]] = {}
-    for name, model, purpose in _OWN_FOLDERS:
-        with suppress(ValidationError):  # it is absent, or the schema reports it
-            section = model.model_validate(as_mapping(data.get("vault")).get(name))
-            folders[name] = f"{section.mount}/{section.prefix}/", purpose
-    for name, (folder, purpose) in folders.items():
-        others = {("vault", n): f.rstrip("/") for n, (f, _) in folders.items() if n != name}
-        for key, path in (*_kv_paths(data), *others.items()):
-            if f"{path}/".startswith(folder):
-                problem = f"{path} overlaps {folder}, where {purpose}"
-                yield key, f"{problem}: choose another `vault.{name}.prefix`"
-
-
-def _kv_paths(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
-    """Yield the key of each valid KV path or prefix, and its ``MOUNT/PATH``."""
-    normalize = TypeAdapter(VaultFolder).validate_python
-    for key, section in _kv_sections(data):
-        with suppress(ValidationError):
-            parts = [normalize(as_mapping(section).get(part)) for part in ("mount", str(key[-1]))]
-            yield key, "/".join(parts)
-
-
-def _kv_sections(data: dict[str, Any]) -> Iterator[tuple[tuple[str | int, ...], object]]:
-    """Yield the key of each KV path or prefix, and the section that has it."""
-    for name, secret in as_mapping(data.get("secrets")).items():
-        yield ("secrets", name, "kv", "path"), as_mapping(secret).get("kv")
-        lease = as_mapping(as_mapping(secret).get("lease"))
-        yield ("secrets", name, "lease", "rotate_on", "path"), lease.get("rotate_on")
-    trees = data.get("trees")
-    for number, tree in enumerate(trees if isinstance(trees, list) else ()):
-        yield ("trees", number, "kv", "prefix"), as_mapping(tree).get("kv")
-    yield ("poll", "trigger", "path"), as_mapping(data.get("poll")).get("trigger")
 
 
 def reserved_path_excludes(tree: str, document: Document) -> Iterator[str]:
@@ -135,9 +97,8 @@ class AuthToken(Model):
     token_file: Text
     """File with the token; read again when Vault no longer accepts it."""
 
-    def to_auth(self, resolve_path: Callable[[str], str], default_role: str) -> TokenFile:
+    def to_auth(self, resolve_path: Callable[[str], str], _default_role: str) -> TokenFile:
         """Convert this section to the model's login method."""
-        del default_role
         return TokenFile(resolve_path(self.token_file))
 
 
@@ -160,9 +121,8 @@ class AuthAppRole(Model):
     mount: AuthMount = "approle"
     """Where the method is mounted."""
 
-    def to_auth(self, resolve_path: Callable[[str], str], default_role: str) -> AppRole:
+    def to_auth(self, resolve_path: Callable[[str], str], _default_role: str) -> AppRole:
         """Convert this section to the model's login method."""
-        del default_role
         files = resolve_path(self.role_id_file), resolve_path(self.secret_id_file)
         return AppRole(*files, self.mount, self.secret_id_wrapped, self.secret_id_ttl)
 

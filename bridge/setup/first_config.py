@@ -154,7 +154,7 @@ LOOPBACK_ADVICE = (
 
 def reaches_only_own_container(host: str) -> bool:
     """Return whether a task that connects to a host reaches only itself."""
-    return is_loopback(host) or host in ("0.0.0.0", "::")
+    return is_loopback(host) or host in ("0.0.0.0", "::")  # noqa: S104 - nothing is bound
 
 
 def render_template(name: str, **values: object) -> str:
@@ -172,7 +172,7 @@ def render_template(name: str, **values: object) -> str:
         lstrip_blocks=True,
         keep_trailing_newline=True,
         undefined=StrictUndefined,
-        autoescape=False,
+        autoescape=False,  # noqa: S701 - YAML; callers quote their values
     )
     environment.filters["scalar"] = yaml_scalar
     return environment.get_template(f"{name}.yml.j2").render(values)

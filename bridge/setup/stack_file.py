@@ -109,14 +109,14 @@ class Stack:
         self.name = file.text(data.get("name"), ("name",)) or self.name
         self.version = self.version or file.text(data.get("version"), ("version",))
         if "include" in data:
-            self._note_ignored_include_or_extends(problem(("include",), _NOT_FOLLOWED_NOTE))
+            self.unfollowed.append(problem(("include",), _NOT_FOLLOWED_NOTE))
         for key, definition in file.mapping(data.get("secrets"), ("secrets",)).items():
             self.secrets[key] = file.secret(key, definition)
         for service, definition in file.mapping(data.get("services"), ("services",)).items():
             at = ("services", service)
             settings = file.mapping(definition, at)
             if "extends" in settings:
-                self._note_ignored_include_or_extends(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
+                self.unfollowed.append(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
             if looks_like_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
             if _restart_delay(settings) >= MIN_TIMER_RESTART_DELAY:
@@ -126,10 +126,6 @@ class Stack:
             self.services[service] = (
                 self._merge_secret_references(earlier, references) if earlier else references
             )
-
-    def _note_ignored_include_or_extends(self, note: ConfigProblem) -> None:
-        self.notes.append(note)
-        self.unfollowed.append(note)
 
     def _merge_secret_references(
         self, earlier: list[StackReference], later: list[StackReference]

@@ -18,10 +18,15 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.versions.labels import PREFIX
 from bridge.runtime.text_files import read_bytes
-from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, config_content
+from bridge.sidecar.deployment import (
+    CONFIG_PATH_IN_TASK,
+    DeployOrigin,
+    config_content,
+    digest_of_file_contents,
+    stale_copy_warning,
+)
 from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin, digest_of_file_contents, stale_copy_warning
 
 
 def describe_undeployed_edit(

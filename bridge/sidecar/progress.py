@@ -12,10 +12,14 @@ from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.text.masking import mask_engine_text
 from bridge.sidecar import guarding
-from bridge.sidecar.deployment import CONFIG_PATH_IN_TASK, IMAGE_ID, Deployment
+from bridge.sidecar.deployment import (
+    CONFIG_PATH_IN_TASK,
+    IMAGE_ID,
+    Deployment,
+    digest_of_file_contents,
+)
 from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import digest_of_file_contents
 
 _MAX_FAILURES = 3
 """Failures per desired task after which a service counts as failed."""

@@ -15,7 +15,7 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.sidecar.engine import Json, OperatorEngine, container_of
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.networking import Networking
+from bridge.sidecar.stack_file import Networking
 
 REPEAT_EXIT_CODE = 75
 """The exit code that tells the launcher to repeat the command beside the stand-in."""

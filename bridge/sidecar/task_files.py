@@ -15,7 +15,7 @@ from typing import IO
 from bridge import encode
 from bridge.errors import SwarmError
 from bridge.model.content.payload import MAX_BYTES, Concealed
-from bridge.operate.locate import ValueInUse
+from bridge.operate.copy_values import ValueInUse
 from bridge.sidecar.engine import open_engine
 
 

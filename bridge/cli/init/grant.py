@@ -12,12 +12,11 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Protocol
 
 import click
 
 from bridge import encode
-from bridge.cli.atomic_write import file_has_content, write_atomically
+from bridge.cli.output import file_has_content, write_atomically
 from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.config import Configuration
@@ -43,22 +42,6 @@ class ConflictsWithExisting(BridgeError):
     """An existing policy, role or credential conflicts with the new one; nothing was written."""
 
     exit_code = Exit.HELD
-
-
-class CredentialStore(Protocol):
-    """A store for the parts of the bridge's own credential: role id, secret id and CA."""
-
-    def has(self, part: str) -> bool:
-        """Return whether a part is already stored."""
-
-    def holds(self, part: str, data: bytes) -> bool:
-        """Return whether a part has this value; False if that cannot be determined."""
-
-    def put(self, part: str, data: bytes) -> None:
-        """Store a part. Raises ``BridgeError``."""
-
-    def name(self, part: str) -> str:
-        """Return a part's location, for messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,9 +79,8 @@ class SwarmCredentialStore:
         """Return whether the Docker secret exists already."""
         return self._names[part] in self._existing_names
 
-    def holds(self, part: str, data: bytes) -> bool:
+    def holds(self, part: str, _data: bytes) -> bool:
         """Return whether the Docker secret exists; its content is assumed to be this value."""
-        del data
         return self.has(part)
 
     def put(self, part: str, data: bytes) -> None:
@@ -113,6 +95,10 @@ class SwarmCredentialStore:
     def name(self, part: str) -> str:
         """Return the Docker secret's name, for messages."""
         return f"Docker secret {self._names[part]}"
+
+
+CredentialStore = FileCredentialStore | SwarmCredentialStore
+"""A store for the parts of the bridge's own credential: role id, secret id and CA."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -232,6 +232,4 @@ def answers_from_configuration(
 
 def credential_files(auth: Auth) -> dict[str, Path]:
     """Return the files with the bridge's credential, by their purpose."""
-    from bridge.setup.first_config import CREDENTIALS
-
-    return {purpose: Path(str(getattr(auth, key))) for key, purpose in CREDENTIALS[auth.key]}
+    return {key.removesuffix("_file"): Path(getattr(auth, key)) for key in auth.file_keys}

@@ -14,9 +14,8 @@ from pathlib import Path
 import click
 
 from bridge import __version__, encode
-from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init.questions import InitOptions
-from bridge.cli.output import say
+from bridge.cli.output import file_has_content, say, write_atomically
 from bridge.cli.shared import DEFAULT_CONFIG
 from bridge.config import Configuration
 from bridge.errors import SwarmError

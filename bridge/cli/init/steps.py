@@ -11,7 +11,6 @@ from typing import Any
 import click
 
 from bridge import encode
-from bridge.cli.atomic_write import file_has_content, write_atomically
 from bridge.cli.init import environment
 from bridge.cli.init import stack as init_stack
 from bridge.cli.init.existing_login import (
@@ -26,7 +25,7 @@ from bridge.cli.init.questions import (
     collect_answers,
     refuse_conflicting_options,
 )
-from bridge.cli.output import say
+from bridge.cli.output import file_has_content, say, write_atomically
 from bridge.cli.shared import Options, print_json
 from bridge.config import Configuration
 from bridge.config.docker_context import docker_settings_from_environment

@@ -15,7 +15,6 @@ _MINUTES_PER_DAY = 24 * 60
 _WEEK = 7 * 24 * 3600
 _YEAR = 54 * _WEEK
 _WINDOW_PATTERN = re.compile(r"(?:(\S+)\s+)?(\d{1,2}):(\d\d)-(\d{1,2}):(\d\d)")
-_DAY_RANGE = re.compile(r"([A-Za-z]+)(?:-([A-Za-z]+))?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,10 +186,9 @@ def _minutes_after_midnight(hours: str, minutes: str) -> int:
 def _parse_weekdays(text: str) -> frozenset[int]:
     days: set[int] = set()
     for part in text.split(","):
-        match = _DAY_RANGE.fullmatch(part)
-        if match is None:
-            raise ValueError(f"`{part}` is not a day: {', '.join(_SHORT_DAYS)} or Mon-Fri")
-        first, last = (_parse_weekday(name) for name in (match[1], match[2] or match[1]))
+        names = part.split("-", 1)
+        first = _parse_weekday(names[0])
+        last = _parse_weekday(names[-1])
         days |= {(first + offset) % 7 for offset in range((last - first) % 7 + 1)}
     return frozenset(days)
 
@@ -199,4 +197,4 @@ def _parse_weekday(name: str) -> int:
     for number, day in enumerate(_DAYS):
         if name.capitalize() in (day, _SHORT_DAYS[number]):
             return number
-    raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)}")
+    raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)} or Mon-Fri")

@@ -76,24 +76,25 @@ class ScriptOptions:
     kv_mount: str = "secret"
 
     def __post_init__(self) -> None:
-        _require_option_matches("--database", self.database, _NAME, _NAME_RULE)
-        _require_option_matches("--name", self.name, _NAME, _NAME_RULE)
-        _require_option_matches("--user", self.user, _USER, _NAME_RULE)
-        _require_option_matches("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE)
-        _require_option_matches(
-            "the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`"
-        )
+        address = _ADDRESS, "write HOST or HOST:PORT"
         if self.kind == "mongodb":
-            rule = "write HOST or HOST:PORT, with commas between the members of a replica set"
-            _require_option_matches("--address", self.address, f"{_ADDRESS}(?:,{_ADDRESS})*", rule)
-        else:
-            _require_option_matches("--address", self.address, _ADDRESS, "write HOST or HOST:PORT")
-        _require_option_matches(
-            "--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`"
-        )
-        _require_option_matches(
-            "--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII"
-        )
+            address = (
+                f"{_ADDRESS}(?:,{_ADDRESS})*",
+                "write HOST or HOST:PORT, with commas between the members of a replica set",
+            )
+        for option, value, pattern, rule in (
+            ("--database", self.database, _NAME, _NAME_RULE),
+            ("--name", self.name, _NAME, _NAME_RULE),
+            ("--user", self.user, _USER, _NAME_RULE),
+            ("--mount", self.mount, f"{_NAME}(?:/{_NAME})*", _NAME_RULE),
+            ("the KV mount", self.kv_mount, r"[\w./@+-]+", "use letters, digits and `_./@+-`"),
+            ("--address", self.address, *address),
+            ("--ca", self.ca, r"[\w./-]+", "use a path of letters, digits and `_./-`"),
+            ("--client", self.client, r"[!-~][ -~]*", "write a command on one line, in ASCII"),
+        ):
+            if value is not None and not re.fullmatch(pattern, value, re.ASCII):
+                # The value is not repeated: an address or a client may hold a password.
+                raise BadOption(f"the value of {option} cannot be passed safely", hint=rule)
         if any(port > _HIGHEST_PORT for _, port in self.endpoints):
             raise BadOption("--address has no valid port", hint=f"use 1 to {_HIGHEST_PORT}")
         if self.ca and self.tls != "verify-full":
@@ -123,12 +124,6 @@ class ScriptOptions:
             port = int(written[1]) if written else self.server.port
             endpoints.append((address.removesuffix(f":{port}"), port))
         return endpoints
-
-
-def _require_option_matches(option: str, value: str | None, pattern: str, rule: str) -> None:
-    if value is not None and not re.fullmatch(pattern, value, re.ASCII):
-        # The value is not repeated, since an address or a client's command may hold a password.
-        raise BadOption(f"the value of {option} cannot be passed safely", hint=rule)
 
 
 _INCLUDE = re.compile(r"^@include (\S+)@\n", re.MULTILINE)

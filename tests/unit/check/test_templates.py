@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.check.templates import check_for_unfilled_placeholders, check_templates_read_fields
+from bridge.check.contents import check_for_unfilled_placeholders, check_templates_read_fields
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.reporting.findings import Level
 from bridge.sources.kv.source import KvPath

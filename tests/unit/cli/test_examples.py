@@ -9,7 +9,7 @@ import click
 import pytest
 
 from bridge.cli import all_commands, cli
-from bridge.cli.examples import EXAMPLES
+from bridge.cli.help import EXAMPLES
 
 LINES = [(name, line) for name, lines in EXAMPLES.items() for line in lines.values()]
 

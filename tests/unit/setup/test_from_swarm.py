@@ -8,8 +8,7 @@ from bridge.errors import ConfigProblem
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import INSTANCE
-from bridge.setup.from_compose import convert
-from bridge.setup.from_swarm import running_stack
+from bridge.setup.convert import convert, running_stack
 from bridge.setup.stack_file import Stack
 from tests.support.builders import desired_of
 

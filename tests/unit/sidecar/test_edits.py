@@ -6,10 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.sidecar.deployment import config_content
+from bridge.sidecar.deployment import DeployOrigin, config_content, digest_of_file_contents
 from bridge.sidecar.edits import describe_undeployed_edit, has_hand_made_secret_named_like_entry
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin, digest_of_file_contents
 from tests.support.builders import wanted
 
 

@@ -10,9 +10,9 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.sidecar.checks import EngineSecurityOptions
+from bridge.sidecar.deployment import DeployOrigin
 from bridge.sidecar.engine import OperatorEngine
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.origin import DeployOrigin
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,7 @@ import pytest
 from bridge.errors import Exit
 from bridge.model.reporting.findings import Finding, Level
 from bridge.sidecar.checks import with_network_hint_if_unreachable
-from bridge.sidecar.networking import Networking
-from bridge.sidecar.stack_file import read_stack
+from bridge.sidecar.stack_file import Networking, read_stack
 from tests.unit.sidecar.initialised import init
 
 

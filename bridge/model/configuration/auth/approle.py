@@ -45,7 +45,7 @@ class AppRole(AuthMethod):
             path=self.secret_id_file, wrapped=self.secret_id_wrapped, ttl=self.secret_id_ttl
         )
 
-    def login_body(self, texts: Sequence[str]) -> dict[str, str]:
+    def login_body(self, texts: Sequence[str], /) -> dict[str, str]:
         """Return the body of the login request, given the contents of the two files.
 
         If the secret id is wrapped, the caller unwraps it.
@@ -62,14 +62,14 @@ class AppRole(AuthMethod):
             return "a role that was refused five times is locked out for 15 minutes"
         return None
 
-    def counts_towards_lockout(self, error_text: str) -> bool:
+    def counts_towards_lockout(self, error_text: str, /) -> bool:
         """Return whether Vault's error says that the role id or the secret id is wrong.
 
         Vault may count such a login towards locking the role.
         """
         return bool(re.search(r"invalid (role|secret|credentials)", error_text))
 
-    def role_path(self, default_role: str) -> str:
+    def role_path(self, default_role: str, /) -> str:
         """Return the API path of the AppRole named ``default_role``.
 
         The name must be given, since a role id does not reveal it.

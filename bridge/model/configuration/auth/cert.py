@@ -28,12 +28,11 @@ class CertLogin(AuthMethod):
         """The certificate file and key file for the login, used instead of ``vault.cert_file``."""
         return (self.cert_file, self.key_file)
 
-    def login_body(self, texts: Sequence[str]) -> dict[str, str]:
+    def login_body(self, _texts: Sequence[str], /) -> dict[str, str]:
         """Return the body of the login request, which names only the role.
 
         The TLS handshake presents the certificate.
         """
-        del texts
         return {"name": self.role}
 
     def refusal_hint(self, *, forbidden: bool) -> str:
@@ -41,9 +40,8 @@ class CertLogin(AuthMethod):
         del forbidden
         return "the certificate does not pass a proxy or agent that terminates TLS"
 
-    def role_path(self, default_role: str) -> str:
+    def role_path(self, _default_role: str, /) -> str:
         """Return the path of the configured role."""
-        del default_role
         return f"auth/{self.mount}/certs/{self.role}"
 
     @property

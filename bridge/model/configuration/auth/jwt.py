@@ -27,14 +27,13 @@ class JwtLogin(AuthMethod):
         """The JWT's file."""
         return self.jwt_file
 
-    def login_body(self, texts: Sequence[str]) -> dict[str, str]:
+    def login_body(self, texts: Sequence[str], /) -> dict[str, str]:
         """Return the body of the login request: the role, and the JWT from its file."""
         (jwt,) = texts
         return {"role": self.role, "jwt": jwt}
 
-    def role_path(self, default_role: str) -> str:
+    def role_path(self, _default_role: str, /) -> str:
         """Return the path of the configured role."""
-        del default_role
         return f"auth/{self.mount}/role/{self.role}"
 
     @property

@@ -89,7 +89,7 @@ class AuthMethod(ABC):
         return ""
 
     @abstractmethod
-    def login_body(self, texts: Sequence[str]) -> dict[str, str]:
+    def login_body(self, texts: Sequence[str], /) -> dict[str, str]:
         """Return the body of the login request, given the text of each of ``files``."""
 
     def refusal_hint(self, *, forbidden: bool) -> str | None:
@@ -101,15 +101,14 @@ class AuthMethod(ABC):
         del forbidden
         return None
 
-    def counts_towards_lockout(self, error_text: str) -> bool:
+    def counts_towards_lockout(self, _error_text: str, /) -> bool:
         """Return whether Vault may count this refused login, and lock the role after several."""
-        del error_text
         return False
 
     # --- the role in Vault ------------------------------------------------------------------------
 
     @abstractmethod
-    def role_path(self, default_role: str) -> str:
+    def role_path(self, default_role: str, /) -> str:
         """Return the API path of the role that the bridge logs in as; empty without a login.
 
         Args:

@@ -25,12 +25,10 @@ class TokenFile(AuthMethod):
         """The token file."""
         return self.token_file
 
-    def login_body(self, texts: Sequence[str]) -> dict[str, str]:
+    def login_body(self, _texts: Sequence[str], /) -> dict[str, str]:
         """Raise ``AssertionError``, since a token needs no login. Callers check ``logs_in``."""
-        del texts
         raise AssertionError("a token needs no login")
 
-    def role_path(self, default_role: str) -> str:
+    def role_path(self, _default_role: str, /) -> str:
         """Return an empty path, since a token has no role."""
-        del default_role
         return ""
