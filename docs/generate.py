@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from bridge.cli import all_commands, cli
-from bridge.cli.examples import EXAMPLES
+from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit

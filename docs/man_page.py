@@ -9,7 +9,7 @@ from inspect import cleandoc
 import click
 
 from bridge import SUPPORTED, __version__
-from bridge.cli.examples import EXAMPLES
+from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.errors import Exit
 

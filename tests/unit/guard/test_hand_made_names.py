@@ -10,7 +10,7 @@ from bridge.decide.versions.adoption import adoptable_docker_secrets
 from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import FileFields
 from bridge.model.swarm.allowed import AllowedReferenceChanges
-from bridge.operate.locate import hand_made_secrets_in_use
+from bridge.operate.copy_values import hand_made_secrets_in_use
 from tests.support.builders import (
     desired_of,
     document,

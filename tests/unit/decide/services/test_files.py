@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.adoption import hold_message_with_adoption_advice
+from bridge.check.swarm import hold_message_with_adoption_advice
 from bridge.decide.services.files import service_files_of
 from bridge.model.configuration.desired import Desired, FileFields, Mapping
 from bridge.model.cycle.actions import RollService
