@@ -71,19 +71,11 @@ def find_hand_made_secrets(
         if swarm.pending_request(RequestCommand.FORGET, name):
             continue
         sources = frozenset(version.identity.source for version in versions)
-        for docker_secret in _hand_made_secrets_of_removed_entry(versions, swarm):
+        names = {n for v in versions for n in (*_base_names_of_files(v), *v.hand_made_names)}
+        for docker_secret in swarm.hand_made_secrets_named(sorted(names)):
             yield HandMadeSecret(
                 secret=name, entry=None, docker_secret=docker_secret, sources=sources
             )
-
-
-def _hand_made_secrets_of_removed_entry(
-    versions: Sequence[SecretVersion], swarm: SwarmView
-) -> list[DockerSecret]:
-    names: set[str] = set()
-    for version in versions:
-        names.update(_base_names_of_files(version), version.hand_made_names)
-    return swarm.hand_made_secrets_named(sorted(names))
 
 
 def _base_names_of_files(version: SecretVersion) -> list[str]:

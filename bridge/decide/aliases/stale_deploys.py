@@ -87,21 +87,18 @@ def plan_stale_deploy_reports(
     """
     decisions = []
     for target in targets:
-        if target.versions:
-            hand_made = _hand_made_secrets_of(target.secret, context)
-            for rollout in services.users[target.secret.name]:
-                binding = rollout.bindings[target.secret.name]
-                decision = _report_stale_deploy(
-                    _ServiceSecret(rollout.service, target, binding, context, hand_made)
-                )
-                if decision:
-                    decisions.append(decision.with_wakeups_assigned_to(target.secret.name))
-            if notes := tuple(_drop_labels_of_services_without_secret(target, services, context)):
-                decisions.append(
-                    Decision(chains=each_action_in_own_chain(*notes)).with_wakeups_assigned_to(
-                        target.secret.name
-                    )
-                )
+        if not target.versions:
+            continue
+        name = target.secret.name
+        hand_made = _hand_made_secrets_of(target.secret, context)
+        for rollout in services.users[name]:
+            case = _ServiceSecret(
+                rollout.service, target, rollout.bindings[name], context, hand_made
+            )
+            if decision := _report_stale_deploy(case):
+                decisions.append(decision.with_wakeups_assigned_to(name))
+        if notes := tuple(_drop_labels_of_services_without_secret(target, services, context)):
+            decisions.append(Decision(chains=each_action_in_own_chain(*notes)))
     return merge_decisions(decisions)
 
 

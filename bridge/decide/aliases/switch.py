@@ -118,7 +118,7 @@ def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> I
 
     Each deploy moves the service back to the alias before it has proved the newest version.
     """
-    newest = target.versions[0] if target.versions else None
+    newest = target.newest
     for (service_id, version_id), trial in context.memory.trials.items():
         service = context.swarm.service_by_id.get(service_id)
         if not (service and newest and newest.id == version_id) or newest.finished_rollout_to(
@@ -145,7 +145,7 @@ def _outdated_alias_hold(
         return hold
     if services.users[target.secret.name]:
         return None  # a service's own hold reports a quarantine
-    newest = target.versions[0] if target.versions else None
+    newest = target.newest
     if newest is None or newest == aliases.held or target.create:
         return None
     why = newest.quarantine_messages(*QuarantineCause).get("")  # the quarantine for all services
@@ -317,11 +317,12 @@ class _AliasSwitch:
             tasks = self._swarm.tasks_by_secret.get(alias.id, ())
             if not tasks or not (alias.is_a_version or self._swarm.is_hand_made_alias(alias.id)):
                 continue
-            if any(task.lost for task in tasks):
-                return self._make_hold("tasks still have the adopted secret", waits=False)
+            is_on_down_node = any(task.lost for task in tasks)
             # A good version does not wait, since each deploy may start further such tasks.
-            if not self._version.is_rollout_complete:
-                return self._make_hold("tasks still have the adopted secret", waits=True)
+            if is_on_down_node or not self._version.is_rollout_complete:
+                return self._make_hold(
+                    "tasks still have the adopted secret", waits=not is_on_down_node
+                )
         return None
 
     def _is_rollout_advancing(self, service: Service) -> bool:

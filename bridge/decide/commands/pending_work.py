@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.credentials.usable import credential_kept_for_confirmation
+from bridge.decide.decision import actions_in
 from bridge.decide.status.refusals import refused_write_blocking_next_version
 from bridge.decide.versions.prune import why_still_needed
 from bridge.model.advice.spelling import RequestChannel
@@ -146,12 +147,11 @@ def _pending_work_from_text(text: str) -> PendingWork:
 
 def _secrets_with_planned_roll_or_quarantine(plan: Plan) -> Iterator[str]:
     """Yield the names of the secrets for which a plan updates a service or sets a quarantine."""
-    for chain in plan.chains:
-        for action in chain:
-            if isinstance(action, RollService):
-                yield from (swap.secret for swap in action.swaps)
-            elif isinstance(action, Annotate) and action.quarantine_count:
-                yield action.secret
+    for action in actions_in(plan.chains):
+        if isinstance(action, RollService):
+            yield from (swap.secret for swap in action.swaps)
+        elif isinstance(action, Annotate) and action.quarantine_count:
+            yield action.secret
 
 
 def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> PendingWork | None:

@@ -76,9 +76,8 @@ def _awaits_replacement_of_lost_credential(service: Service, context: Context) -
     soon as one lookup has not found it.
     """
     swarm = context.swarm
-    for secret_id in service.secret_ids:
-        version = swarm.version_by_id.get(secret_id)
-        if version is None or not version.leased or version.instance != context.instance:
+    for version in swarm.versions_among(service.secret_ids):
+        if not version.leased or version.instance != context.instance:
             continue
         if generation_of(version, context).stage not in (
             GenerationStage.DOUBTFUL,

@@ -19,7 +19,7 @@ from bridge.decide.context import STATE_LOST_MESSAGE, Context
 from bridge.decide.credentials.due import idle_role_rotation_of
 from bridge.decide.credentials.lifetimes import Lifetime, lifetime_of
 from bridge.decide.credentials.stage import Generation
-from bridge.decide.decision import Decision
+from bridge.decide.decision import Decision, actions_in
 from bridge.decide.services.files import service_files_of
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.cycle.actions import CreateSecret, MintGeneration, RollService
@@ -147,7 +147,7 @@ class _ReplacementForecast:
         self._new_names = _renamed_secret_names(context)
         self._swaps: set[tuple[str, str]] = set()
         self._creating: set[str] = set()
-        for action in (action for chain in decided.chains for action in chain):
+        for action in actions_in(decided.chains):
             if isinstance(action, RollService):
                 self._swaps.update((swap.secret, action.service_id) for swap in action.swaps)
             elif isinstance(action, CreateSecret | MintGeneration):

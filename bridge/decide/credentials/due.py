@@ -242,10 +242,9 @@ def _service_has_other_invalid_credential(version: SecretVersion, context: Conte
     """Return whether a service that uses this version also has an invalid credential besides it."""
     swarm = context.swarm
     for service in swarm.services_by_secret.get(version.id, ()):
-        for other in map(swarm.version_by_id.get, service.secret_ids - {version.id}):
-            if other is None or other.instance != context.instance:
-                continue
-            if other.leased and generation_of(other, context).is_withheld:
+        for other in swarm.versions_among(service.secret_ids - {version.id}):
+            is_own_credential = other.instance == context.instance and other.leased
+            if is_own_credential and generation_of(other, context).is_withheld:
                 return True
     return False
 

@@ -13,10 +13,9 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule, rotation_schedule_of
-from bridge.decide.credentials.lifetimes import generation_ids_presumed_expired
+from bridge.decide.credentials.lifetimes import INVALID_STAGES, generation_ids_presumed_expired
 from bridge.decide.credentials.losses import (
-    notice_of_repeated_credential_loss,
-    times_when_credential_losses_stop_counting,
+    report_repeated_credential_loss,
 )
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.replacing import (
@@ -39,7 +38,7 @@ from bridge.decide.credentials.usable import (
     with_leases_from_kv_checked,
     with_usable_generation,
 )
-from bridge.decide.decision import Decision, merge_decisions
+from bridge.decide.decision import Decision, merge_decisions, service_updates_in
 from bridge.decide.versions.choose import MANY_MISSING_THRESHOLD
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.window import next_window_opening
@@ -47,7 +46,6 @@ from bridge.model.cycle.actions import (
     Annotate,
     Chain,
     CredentialStep,
-    RollService,
     TendGeneration,
     backoff_key_of,
 )
@@ -204,11 +202,9 @@ def plan_lease_actions(
         of_leases, conditions[name] = plan_renewals_and_revocations(
             target, of_secret, due, context, frozen=frozen
         )
-        of_leases += Decision(wake=times_when_credential_losses_stop_counting(of_secret, context))
+        of_leases += report_repeated_credential_loss(of_secret, context)
         of_leases += Decision(wake=_forced_rotation_times(of_secret, context))
         decisions.append(of_leases.with_wakeups_assigned_to(name))
-        if notice := notice_of_repeated_credential_loss(of_secret, context):
-            decisions.append(Decision(notices=(notice,)))
     decision = _with_one_ended_label_per_credential(merge_decisions(decisions), context.swarm)
     opening = next_window_opening(context.rollout.windows, context.now)
     decision += Decision(
@@ -229,11 +225,7 @@ def keep_rollout_targets(credentials: LeaseDecision, rollouts: Decision) -> Leas
     for a moment: one service has failed on it and was rolled back, and the next service is about to
     get it.
     """
-    target_ids: set[str] = set()
-    for chain in rollouts.chains:
-        for action in chain:
-            if isinstance(action, RollService):
-                target_ids.update(swap.to_id for swap in action.swaps)
+    target_ids = {swap.to_id for roll in service_updates_in(rollouts.chains) for swap in roll.swaps}
     chains = tuple(
         c for c in credentials.decision.chains if not _retires_any_version(c, target_ids)
     )
@@ -288,11 +280,7 @@ def _reasons_to_replace_urgently(
     urgent: dict[str, str] = {}
     for generation in generations:
         version = generation.stored
-        if generation.stage in (
-            GenerationStage.VANISHED,
-            GenerationStage.RETIRING,
-            GenerationStage.ENDED,
-        ):
+        if generation.stage in INVALID_STAGES:
             state = invalidity_text(generation, context)
             urgent[version.id] = f"the credential of {version.docker_name} {state}"
         elif expires_soon(generation, context) and generation.max_expiry is not None:

@@ -96,7 +96,13 @@ def action_to_issue_credential(
     """Return the action that issues a new generation, under the next free number and name."""
     secret = target.secret
     newest = generations[0].stored if generations else None
-    number, docker_name = _next_free_version_number_and_name(target, context)
+    # The next number whose Docker name is free.
+    number = max((version.identity.version for version in target.all_versions), default=0) + 1
+    stem = f"{secret.first_file_base_name}_v"
+    while taken_name_of_version(
+        secret, f"{stem}{number}", context.instance, context.swarm, context.alias_names
+    ):
+        number += 1
     of_source = [g for g in generations if g.stored.identity.source == secret.source]
     # Vault would hand out a lost password again, so its role needs a rotation.
     vanished = bool(generations) and generations[0].stage == GenerationStage.VANISHED
@@ -122,7 +128,7 @@ def action_to_issue_credential(
         source=secret.source,
         version=number,
         content=secret.content,
-        docker_name=docker_name,
+        docker_name=f"{stem}{number}",
         labels=labels | user_location_label(document) | requests_after_label | requester_labels,
         reason=reason,
         why=why,
@@ -175,21 +181,6 @@ def _labels_for_fulfilled_requests(
     return by_operator | in_vault, {REQUESTS_AFTER: written} if written else {}
 
 
-def _next_free_version_number_and_name(target: SecretTarget, context: Context) -> tuple[int, str]:
-    """Return the next version number whose Docker secret name is free, and that name."""
-    secret = target.secret
-    number = max((version.identity.version for version in target.all_versions), default=0) + 1
-    while taken_name_of_version(
-        secret,
-        f"{secret.first_file_base_name}_v{number}",
-        context.instance,
-        context.swarm,
-        context.alias_names,
-    ):
-        number += 1
-    return number, f"{secret.first_file_base_name}_v{number}"
-
-
 def _choose_first_static_role(first: str, document: StaticDocument) -> tuple[str, bool]:
     """Return the static role for a secret's first credential, and whether to rotate it before use.
 
@@ -219,12 +210,12 @@ def _credential_in_use(generations: Sequence[Generation], context: Context) -> L
     preferred to one that is in no spec.
     """
     live = [g.stored for g in generations if g.live]
+    in_specs = context.swarm.services_by_secret
     kept = [
-        version for version in live if not _is_failed_or_quarantined_and_unused(version, context)
+        v for v in live if not has_generation_failed(v) and (not v.quarantined or v.id in in_specs)
     ]
     # A deploy may name a password that is being retired. Its role cannot be rotated then.
     retiring = [g.stored for g in generations if g.stage == GenerationStage.RETIRING]
-    in_specs = context.swarm.services_by_secret
     named = [version for version in (*live, *retiring) if version.id in in_specs]
     if named and _are_unused_while_invalid_credential_is_used(kept, generations, context):
         kept = []  # no service returns to it from a lost password, and its role is the free one
@@ -243,12 +234,6 @@ def _are_unused_while_invalid_credential_is_used(
     if any(version.id in in_specs for version in versions):
         return False
     return any(g.is_retired_or_lost and g.stored.id in in_specs for g in generations)
-
-
-def _is_failed_or_quarantined_and_unused(version: SecretVersion, context: Context) -> bool:
-    """Return whether a generation failed, or is quarantined and all services have left it."""
-    unused = version.id not in context.swarm.services_by_secret
-    return has_generation_failed(version) or (version.quarantined and unused)
 
 
 def _time_of_last_write_to_rotate_on(target: SecretTarget, context: Context) -> str | None:

@@ -11,7 +11,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, GenerationStage, lease_renewal_action
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    lease_renewal_action,
+    vault_role_of_lease,
+)
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import CredentialStep, backoff_key_of
 from bridge.model.stored.secret_version import SecretVersion
@@ -20,7 +25,7 @@ from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import CredentialState, Life, RoleDocument, Unknown
 from bridge.model.versions.source import InvalidatedBy, Source
 
-_INVALID_STAGES = frozenset(
+INVALID_STAGES = frozenset(
     (GenerationStage.VANISHED, GenerationStage.RETIRING, GenerationStage.ENDED)
 )
 
@@ -49,7 +54,7 @@ def lifetime_of(generation: Generation, context: Context) -> Lifetime:
     If Vault does not answer, the lifetime that it last reported is used.
     """
     version = generation.stored
-    if generation.stage in _INVALID_STAGES:
+    if generation.stage in INVALID_STAGES:
         return Lifetime(is_invalid=True)
     if version.identity.source.invalidation == InvalidatedBy.EXPIRY:
         # A certificate's expiry is in its labels.
@@ -147,16 +152,12 @@ def _lifetime_without_renewal(
 def _maximum_expiry_if_reliable(generation: Generation, context: Context) -> float | None:
     """Return the maximum expiry of a lease that is being renewed; None if it is unknown.
 
-    If the role shows no ``max_ttl``, ``generation.hard_end`` may be only the limit of the custody
+    If the role shows no ``max_ttl``, ``generation.max_expiry`` may be only the limit of the custody
     token, and the lease may expire much earlier. That time is then returned only if it is at most
     one TTL after the lease's present expiry.
     """
-    lease, max_expiry, source = (
-        generation.lease,
-        generation.max_expiry,
-        generation.stored.lease_role,
-    )
-    role = context.vault.role(source) if source else None
+    lease, max_expiry = generation.lease, generation.max_expiry
+    role = vault_role_of_lease(generation.stored, context.vault)
     if isinstance(role, RoleDocument) and role.max_ttl:
         return max_expiry
     if lease and max_expiry is not None and max_expiry <= lease.expires_at + lease.granted:

@@ -24,6 +24,7 @@ from bridge.decide.credentials.issue import (
     recent_credential_loss_times,
 )
 from bridge.decide.credentials.stage import Generation, why_credential_was_lost
+from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -69,39 +70,25 @@ def hold_after_repeated_credential_loss(
     return Hold(secret=newest.secret, reason=reason, message=message, until=until, steps=steps)
 
 
-def notice_of_repeated_credential_loss(
+def report_repeated_credential_loss(
     generations: Sequence[Generation], context: Context
-) -> Hold | None:
-    """Return a notice if a secret has lost three or more credentials in the last hour, or None.
+) -> Decision:
+    """Return a notice for three or more recent losses, and the times when they stop counting.
 
     Without the notice, losses that come minutes apart would never be reported: each of those
     credentials is replaced at once, without a hold.
     """
     newest = generations[0].stored
-    losses = len(recent_credential_loss_times(newest, context))
-    if losses <= MAX_LOSSES_WITHOUT_PAUSE:
-        return None
-    return Hold(
-        secret=newest.secret,
-        reason=Reason.LEASE_UNSTABLE,
-        message=_lost_credentials_message(losses),
-    )
-
-
-def times_when_credential_losses_stop_counting(
-    generations: Sequence[Generation], context: Context
-) -> tuple[float, ...]:
-    """Return the times at which a secret's recently lost credentials stop counting as recent.
-
-    Each counts for ``LOSS_COUNT_WINDOW`` seconds. The result is empty if too few were lost to delay
-    the next replacement.
-    """
-    newest = generations[0].stored
     losses = recent_credential_loss_times(newest, context)
     if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:
-        return ()
+        return EMPTY_DECISION  # too few to delay the next replacement
     times = (context.memory.event_time(newest.id, parse_seconds(at), context.now) for at in losses)
-    return tuple(lost_at + LOSS_COUNT_WINDOW for lost_at in times)
+    wake = tuple(lost_at + LOSS_COUNT_WINDOW for lost_at in times)
+    if len(losses) == MAX_LOSSES_WITHOUT_PAUSE:
+        return Decision(wake=wake)
+    message = _lost_credentials_message(len(losses))
+    notice = Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=message)
+    return Decision(notices=(notice,), wake=wake)
 
 
 def _lost_credentials_message(losses: int) -> str:

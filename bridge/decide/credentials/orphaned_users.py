@@ -26,7 +26,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    NextStep,
+    vault_role_of_lease,
+)
 from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
 from bridge.model.advice.step import Shell, Step
 from bridge.model.cycle.actions import Annotate
@@ -63,7 +68,7 @@ def why_user_survives_revocation(
     """Return why revoking a lease now would fail to drop its database user; else None."""
     if version.leased is None or vault.inferred:
         return None
-    role = _vault_role_of_lease(version, vault)
+    role = vault_role_of_lease(version, vault)
     if _was_vault_unavailable_for_role(role):
         return None
     recorded = UserLocation.read(version.leased.user_location)
@@ -101,7 +106,7 @@ def plan_recording_location_of_db_user(generation: Generation, context: Context)
     changes of the role: `rotate` warns by it before the revocation, and cannot read Vault.
     """
     version = generation.stored
-    role = _vault_role_of_lease(version, context.vault)
+    role = vault_role_of_lease(version, context.vault)
     current = UserLocation.read(role.user_location) if isinstance(role, RoleDocument) else None
     if version.leased is None or version.is_gone or current is None:
         return EMPTY_DECISION
@@ -139,7 +144,7 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
     ):
         return None
     if version.leased.user_location and _was_vault_unavailable_for_role(
-        _vault_role_of_lease(version, context.vault)
+        vault_role_of_lease(version, context.vault)
     ):
         return NextStep("its role is read again", decision=Decision(is_credential_retiring=True))
     miss = why_user_survives_revocation(version, context.vault)
@@ -182,11 +187,6 @@ def hold_for_undropped_db_user(version: SecretVersion, miss: WhyUserSurvivesRevo
     )
 
 
-def _vault_role_of_lease(version: SecretVersion, vault: VaultView) -> Document | Unreadable | None:
-    source = version.lease_role
-    return vault.role(source) if source else None
-
-
 def _was_vault_unavailable_for_role(role: Document | Unreadable | None) -> bool:
     return isinstance(role, Unreadable) and role.is_vault_unavailable
 
@@ -214,7 +214,7 @@ def _user_after_revocation(version: SecretVersion, world: World) -> UnconfirmedU
             return noted  # a later correction of the role no longer reaches this user
     if leased.gone_at or world.vault.inferred:
         return None
-    role = world.vault.role(version.lease_role) if version.lease_role else None
+    role = vault_role_of_lease(version, world.vault)
     # Without its role, Vault revokes a lease by the statements that it was issued with.
     location = UserLocation.read(
         role.user_location if isinstance(role, RoleDocument) else leased.user_location

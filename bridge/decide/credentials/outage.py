@@ -29,7 +29,7 @@ from bridge.decide.credentials.stage import (
     lease_renewal_action,
     remembered_expiry,
 )
-from bridge.decide.decision import Decision
+from bridge.decide.decision import Decision, actions_in
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, backoff_key_of
 from bridge.model.cycle.last_read import LastRead
@@ -37,7 +37,6 @@ from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
 from bridge.model.reporting.outage import CredentialDuringOutage
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
 
@@ -55,15 +54,12 @@ MAX_LOOKUP_PAUSE = 60.0
 def ids_retired_by(plan: Plan) -> frozenset[str]:
     """Return the ids of the generations that a plan marks as retiring or ended."""
     ids: set[str] = set()
-    for chain in plan.chains:
-        for action in chain:
-            match action:
-                case TendGeneration(step=CredentialStep.RETIRE):
-                    ids.add(action.secret_id)
-                case Annotate() if RETIRING in action.put or EXPIRED_OR_REVOKED in action.put:
-                    ids.add(action.secret_id)
-                case _:
-                    pass
+    for action in actions_in(plan.chains):
+        match action:
+            case TendGeneration(step=CredentialStep.RETIRE):
+                ids.add(action.secret_id)
+            case Annotate() if RETIRING in action.put or EXPIRED_OR_REVOKED in action.put:
+                ids.add(action.secret_id)
     return frozenset(ids)
 
 
@@ -163,7 +159,12 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Cre
     if generation.stage != GenerationStage.ALIVE or not source.has_lease:
         deadlines.append(expires)  # nothing renews it
     else:
-        deadlines += [life.expires_at for life in lives if _is_renewal_overdue(life, context.now)]
+        overdue = (
+            each
+            for each in lives
+            if each.expires_at - context.now < each.granted * RENEWAL_OVERDUE_SHARE
+        )
+        deadlines += [life.expires_at for life in overdue]
     deadline = min((at for at in deadlines if at is not None), default=None)
     return CredentialDuringOutage(
         secret=version.secret,
@@ -187,7 +188,3 @@ def _time_of_expiry_or_loss(generation: Generation, context: Context) -> float |
     version_id, memory = generation.stored.id, context.memory
     times = (remembered_expiry(generation.stored, memory), memory.vanished.get(version_id))
     return min((at for at in times if at is not None), default=generation.max_expiry)
-
-
-def _is_renewal_overdue(life: Life, now: float) -> bool:
-    return life.expires_at - now < life.granted * RENEWAL_OVERDUE_SHARE

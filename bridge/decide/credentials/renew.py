@@ -13,7 +13,6 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule
 from bridge.decide.credentials.orphaned_users import (
     hold_for_undropped_db_user,
-    may_revocation_keep_user,
     next_step_for_undropped_db_user,
     next_step_to_note_unconfirmed_user,
     plan_recording_location_of_db_user,
@@ -23,10 +22,7 @@ from bridge.decide.credentials.revoke import (
     action_to_mark_credential_ended,
     clean_up_after_lease,
     ids_safe_to_retire,
-    ignorable_lost_task_ids,
     is_revocation_requested,
-    is_revoked_by_bridge,
-    lease_rules_of,
     plan_retirement,
     step_for_retiring_generation,
 )
@@ -121,7 +117,11 @@ def plan_renewals_and_revocations(
             generation, generations, due_ids, context
         )
         may_retire = generation.stored.id in due_ids and not is_suspended
-        if left := _next_step_for_left_user(generation, generations[0], context):
+        # Its database user may have outlived the lease.
+        undropped = next_step_for_undropped_db_user(generation, context)
+        if left := undropped or next_step_to_note_unconfirmed_user(
+            generation, generations[0].stored, context
+        ):
             next_step = left
         elif generation.stage == GenerationStage.ALIVE and not may_retire:
             next_step = _next_step_for_valid_generation(
@@ -174,14 +174,6 @@ def _hold_if_revocation_misses_user(
     return hold_for_undropped_db_user(version, miss) if miss else None
 
 
-def _next_step_for_left_user(
-    generation: Generation, newest: Generation, context: Context
-) -> NextStep | None:
-    """Return the step for a user that is known or suspected to outlive its lease; else None."""
-    undropped = next_step_for_undropped_db_user(generation, context)
-    return undropped or next_step_to_note_unconfirmed_user(generation, newest.stored, context)
-
-
 def _next_step_for_valid_generation(
     generation: Generation,
     newest: Generation,
@@ -221,7 +213,7 @@ def _next_step_depending_on_stage(
             suspended.
         frozen: Whether its revocation is suspended.
     """
-    version, rules = generation.stored, lease_rules_of(target)
+    version = generation.stored
     match generation.stage:
         case GenerationStage.PROVISIONAL:
             why = f"{version.docker_name} is kept in the swarm"
@@ -230,28 +222,15 @@ def _next_step_depending_on_stage(
             decision = Decision(chains=each_action_in_own_chain(permanent))
             return NextStep("the bridge extends its lifetime", decision=decision)
         case GenerationStage.RETIRING:
-            absent = ignorable_lost_task_ids(version, target, context)
-            return step_for_retiring_generation(
-                generation,
-                absent,
-                rules,
-                context,
-                frozen=frozen,
-                revoke=is_revoked_by_bridge(version, target),
-            )
+            return step_for_retiring_generation(generation, target, context, frozen=frozen)
         case GenerationStage.VANISHED if generation.dead:
             return _next_step_for_non_working_credential(
                 generation, target, context, may_retire=may_retire
             )
         case GenerationStage.VANISHED:
-            in_doubt = may_revocation_keep_user(version, context.world)
-            return clean_up_after_lease(
-                generation, context.now, is_allowed=may_retire, may_keep_user=in_doubt
-            )
+            return clean_up_after_lease(generation, context, is_allowed=may_retire)
         case GenerationStage.ALIVE:
-            return plan_retirement(
-                generation, ignorable_lost_task_ids(version, target, context), rules, context
-            )
+            return plan_retirement(generation, target, context)
         case _:
             return _next_step_for_unconfirmed_or_foreign_lease(
                 generation, context.now, may_retire=may_retire
@@ -278,12 +257,7 @@ def _next_step_for_non_working_credential(
     if generation.unknown:
         return NextStep("it is looked up again")
     if may_retire:
-        return plan_retirement(
-            generation,
-            ignorable_lost_task_ids(version, target, context),
-            lease_rules_of(target),
-            context,
-        )
+        return plan_retirement(generation, target, context)
     # Open connections may still work, and the expiry of the lease would close them (I4).
     _, renewal = _plan_lease_renewal(generation, now)
     decision = _plan_custody_token_renewal(generation, now) + renewal

@@ -299,9 +299,7 @@ def _unfinished_rotation_hold(live: Sequence[Generation], context: Context) -> H
     """
     newest = live[0].stored
     former = [generation.stored for generation in live[1:]]
-    if not newest.is_rollout_complete:
-        return None  # its rollout is reported instead
-    if not former:
+    if not (former and newest.is_rollout_complete):
         return None
     message = f"a new credential waits for the revocation of {former[0].docker_name}"
     users = why_still_needed(former, context.swarm)
@@ -475,12 +473,12 @@ def _retry_or_hold_after_failure(
         and not _is_any_credential_retired_or_lost(in_use)
     ):
         # The budget is spent and services have a credential, so an operator has time to act.
-        problem = f"{tries} new credentials failed one after the other"
+        message = f"{tries} new credentials failed one after the other: {why}"
         if did_not_help:
-            problem = f"tasks keep crashing, and {version.docker_name} did not help"
-        message = f"{problem}: {why}"
-        if did_not_help:
-            message += f". The bridge tries again at {timestamp(until)}"
+            message = (
+                f"tasks keep crashing, and {version.docker_name} did not help: {why}."
+                f" The bridge tries again at {timestamp(until)}"
+            )
         wake = until if until < inf else None
         return Hold(secret=name, reason=Reason.GENERATIONS_FAILED, message=message, until=wake)
     message = (

@@ -191,7 +191,7 @@ def _is_former_source_credential_obsolete(
         return True  # neither `retry` nor `resume` lifts the quarantine of a former source
     # The generation stays until the configured source has a good version that is still valid.
     # After a return to an earlier role, that role's good version may have expired.
-    newest = target.versions[0] if target.versions else None
+    newest = target.newest
     if newest is None or newest.id in target.retired_ids or newest.id in target.unproven:
         return False
     return _is_good_or_scaled_to_zero(newest, target, swarm)
@@ -285,7 +285,7 @@ def is_revoked_by_bridge(version: SecretVersion, target: SecretTarget | None) ->
 
 
 def plan_retirement(
-    generation: Generation, absent: frozenset[str], rules: LeaseRules, context: Context
+    generation: Generation, target: SecretTarget | None, context: Context
 ) -> NextStep:
     """Plan the first step in revoking an unused credential: label its version as ``retiring``.
 
@@ -294,9 +294,6 @@ def plan_retirement(
 
     If another version holds the same credential, the credential must stay valid. This version is
     then only labelled as ``ended``.
-
-    Args:
-        absent: Ids of the tasks on down nodes that no longer count as using the credential.
     """
     version = generation.stored
     if context.swarm.is_credential_shared(version.id):
@@ -306,12 +303,13 @@ def plan_retirement(
         if has_generation_failed(version)
         else _UNUSED_MESSAGE
     )
+    absent = ignorable_lost_task_ids(version, target, context)
     mark = lease_action(
         version, CredentialStep.RETIRE, Reason.RETIRING, why, at=context.now, absent=absent
     )
     chain: Chain = (mark,)
     if version.identity.source.has_lease and generation.lease and generation.lease.renewable:
-        grace = _grace_seconds(version, rules)
+        grace = _grace_seconds(version, lease_rules_of(target))
         chain = (mark, _action_to_shorten_or_revoke_lease(version, grace, why, absent))
     return NextStep(
         "it is being revoked", decision=Decision(chains=(chain,), is_credential_retiring=True)
@@ -357,35 +355,26 @@ def _action_to_shorten_or_revoke_lease(
 
 
 def step_for_retiring_generation(
-    generation: Generation,
-    absent: frozenset[str],
-    rules: LeaseRules,
-    context: Context,
-    *,
-    frozen: bool,
-    revoke: bool = True,
+    generation: Generation, target: SecretTarget | None, context: Context, *, frozen: bool
 ) -> NextStep:
     """Return what happens next to a generation that is already labelled ``retiring``.
 
     Args:
-        absent: Ids of the tasks on down nodes that no longer count as using the credential.
         frozen: Whether revocations are suspended.
-        revoke: Whether the bridge revokes the credential, instead of waiting for its expiry.
     """
     version, lease = generation.stored, generation.lease
     if generation.unknown:
         return NextStep("it is looked up again")
     if lease is None:
-        in_doubt = may_revocation_keep_user(version, context.world)
-        return clean_up_after_lease(
-            generation, context.now, is_allowed=not frozen, may_keep_user=in_doubt
-        )
-    if version.leased and version.leased.unrevocable:
-        why = "Vault has not stored it, and cannot revoke it"
-        return NextStep("it expires", lease.expires_at, why, Decision(wake=(lease.expires_at,)))
-    if not revoke:
+        return clean_up_after_lease(generation, context, is_allowed=not frozen)
+    is_unrevocable = version.leased and version.leased.unrevocable
+    if is_unrevocable or not is_revoked_by_bridge(version, target):
         why = "nothing uses it, and `revoke` is not set"
+        if is_unrevocable:
+            why = "Vault has not stored it, and cannot revoke it"
         return NextStep("it expires", lease.expires_at, why, Decision(wake=(lease.expires_at,)))
+    absent = ignorable_lost_task_ids(version, target, context)
+    rules = lease_rules_of(target)
     if not version.identity.source.has_lease:
         return _revoke_or_rotate_after_grace(version, absent, rules, context, frozen=frozen)
     if is_revocation_stuck(lease, context.now):
@@ -530,9 +519,7 @@ def failed_revocation_hold(version: SecretVersion, suffix: str = "") -> Hold:
     )
 
 
-def clean_up_after_lease(
-    generation: Generation, now: float, *, is_allowed: bool, may_keep_user: bool = False
-) -> NextStep:
+def clean_up_after_lease(generation: Generation, context: Context, *, is_allowed: bool) -> NextStep:
     """Return the next step for a generation whose credential is gone in Vault.
 
     The bridge revokes the custody token, and then labels the version as ``ended``. If the lease has
@@ -541,9 +528,8 @@ def clean_up_after_lease(
     Args:
         is_allowed: Whether the clean-up may happen now; false while the version is still needed, or
             while revocations are suspended.
-        may_keep_user: Whether the role's statements may have left the database user.
     """
-    version = generation.stored
+    version, now = generation.stored, context.now
     if generation.lease and is_revocation_stuck(generation.lease, now):
         return _next_step_for_stuck_revocation(version, generation.lease, now)
     if not is_allowed:
@@ -554,7 +540,7 @@ def clean_up_after_lease(
         action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
     elif generation.lease_gone and (generation.custody_gone or foreign):
         why = _WHY_INVALID_MESSAGES[version.identity.source.invalidation]
-        if may_keep_user:
+        if may_revocation_keep_user(version, context.world):
             why += ", but its user may still log in"
         action = action_to_mark_credential_ended(version, now, why)
     return NextStep(

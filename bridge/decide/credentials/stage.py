@@ -31,6 +31,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
+from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import (
     CredentialState,
     Document,
@@ -242,14 +243,15 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
     backoff = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
     if backoff and not backoff.passes:
         generation = replace(generation, renewal_error=backoff.message)
-    source = version.lease_role
-    role = context.vault.role(source) if source else None
+    role = vault_role_of_lease(version, context.vault)
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
+    delay = version.identity.source.delay
+    ready_at = context.memory.event_time(version.id, version.created, context.now) + delay
     generation = replace(
         generation,
         max_expiry=_max_expiry(generation, role),
-        ready_at=_credential_usable_from(version, context),
+        ready_at=ready_at if delay and context.now < ready_at else None,
         renewals_in_doubt_since=_renewals_in_doubt_since(generation, context),
     )
     # A token that was never renewed keeps its short TTL, so a crash leaves no credential behind.
@@ -272,12 +274,6 @@ def _renewals_in_doubt_since(generation: Generation, context: Context) -> float 
         return None
     granted_at = lease.expires_at - lease.granted
     return failure.since if granted_at < failure.since else None
-
-
-def _credential_usable_from(version: SecretVersion, context: Context) -> float | None:
-    delay = version.identity.source.delay
-    at = context.memory.event_time(version.id, version.created, context.now) + delay
-    return at if delay and context.now < at else None
 
 
 def _generation_without_lease(
@@ -322,7 +318,10 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
     if source.invalidation == InvalidatedBy.ROTATION:
         is_fresh = queried_at > memory.first_observed_at(version.id, now)
         state = source.state_of(version, document, started, is_document_fresh=is_fresh)
-        replaced = state.unknown and _has_newer_password_of_same_role(version, context)
+        # If Vault does not answer, a newer password of the same role shows that this one is gone.
+        role = version.leased.role if version.leased else ""
+        others = context.swarm.versions_of_static_role(source, role)
+        replaced = state.unknown and any(map(version.was_created_in_vault_before, others))
         return CredentialState(None, is_invalid=True) if replaced else state
     is_fresh = queried_at > memory.event_time(version.id, version.created, now)
     state = source.state_of(version, document, started, is_document_fresh=is_fresh)
@@ -334,16 +333,6 @@ def _password_or_certificate_state(version: SecretVersion, context: Context) -> 
     if state.max_expiry is not None and state.max_expiry <= now:
         state = replace(state, rejected=f"its chain expired at {timestamp(state.max_expiry)}")
     return replace(state, unknown=state.unknown or observed.unknown)
-
-
-def _has_newer_password_of_same_role(version: SecretVersion, context: Context) -> bool:
-    """Return whether the swarm has a newer password of the same static role as this version.
-
-    This version's password is then invalid.
-    """
-    role = version.leased.role if version.leased else ""
-    others = context.swarm.versions_of_static_role(version.identity.source, role)
-    return any(map(version.was_created_in_vault_before, others))
 
 
 def did_missing_credential_expire(version: SecretVersion, context: Context) -> bool:
@@ -506,3 +495,9 @@ def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
     if life and version.leased and version.leased.is_tracked:
         return life.expires_at
     return None
+
+
+def vault_role_of_lease(version: SecretVersion, vault: VaultView) -> Document | Unreadable | None:
+    """Return the latest read of the Vault role that issued a version's lease; None without one."""
+    source = version.lease_role
+    return vault.role(source) if source else None

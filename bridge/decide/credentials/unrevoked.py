@@ -19,6 +19,7 @@ place is taken by the failure to issue the next credential.
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.revoke import (
@@ -119,33 +120,22 @@ def _leftover_alias_hold(
     names = [name for name in leftover_aliases([version], context.swarm) if name not in switched]
     if not names:
         return None
-    return Hold(
-        secret=version.secret,
-        reason=Reason.REVOCATION_FAILED,
-        message=_not_revoked_message(
-            version, f"the leftover alias {', '.join(names)} still has it"
-        ),
-        cause=Reason.ALIAS_UNMANAGED,
-        version_id=version.id,
-        steps=(alias_removal_step(names),),
-    )
+    why = f"the leftover alias {', '.join(names)} still has it"
+    hold = _revocation_failed_hold(version, Reason.ALIAS_UNMANAGED, why)
+    return replace(hold, steps=(alias_removal_step(names),))
 
 
 def _revocation_failed_hold(version: SecretVersion, cause: Reason, why: str) -> Hold:
+    user = version.leased.user if version.leased else ""
+    subject = f"the user {user}" if user else "the credential"
     return Hold(
         secret=version.secret,
         reason=Reason.REVOCATION_FAILED,
-        message=_not_revoked_message(version, why),
+        message=f"{subject} of {version.docker_name} is not revoked: {why}",
         cause=cause,
         version_id=version.id,
         steps=USUAL_STEPS.get(cause, ()),
     )
-
-
-def _not_revoked_message(version: SecretVersion, why: str) -> str:
-    user = version.leased.user if version.leased else ""
-    subject = f"the user {user}" if user else "the credential"
-    return f"{subject} of {version.docker_name} is not revoked: {why}"
 
 
 # --- the label that records a failing revocation --------------------------------------------------

@@ -61,7 +61,8 @@ def _infer_metadata_by_path(
     """Return what a read of each Vault path would probably give: its metadata, or an error.
 
     The metadata is inferred from the mirrored versions, and the errors are those that the leader
-    reports. If several secrets share a path, the one with the highest version is used.
+    reports. If several secrets share a path, KV metadata wins over an error, and a higher current
+    version over a lower one.
     """
     paths: dict[Source, Document | Unreadable] = dict.fromkeys(desired.sources, NOT_QUERIED)
     for secret in desired.secrets:
@@ -71,8 +72,14 @@ def _infer_metadata_by_path(
         refused = verdict.identity if verdict else None
         leader_error = vault_errors.get(secret.name) or vault_errors.get(ALL_SECRETS)
         document = leader_error or secret.source.inferred(of_source, refused)
-        if document:
-            paths[secret.source] = _more_informative_vault_read(paths[secret.source], document)
+        known = paths[secret.source]
+        is_newer = (
+            isinstance(document, KvDocument)
+            and isinstance(known, KvDocument)
+            and document.current > known.current
+        )
+        if document and (is_newer or not isinstance(known, KvDocument)):
+            paths[secret.source] = document
     return paths
 
 
@@ -114,15 +121,3 @@ def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired
 
 def _empty_vault_view(now: float) -> VaultView:
     return VaultView(as_of=now, paths={}, inferred=True)
-
-
-def _more_informative_vault_read(
-    one: Document | Unreadable, other: Document | Unreadable
-) -> Document | Unreadable:
-    """Choose between two inferred reads of one Vault path.
-
-    KV metadata wins over an error, and a higher current version wins over a lower one.
-    """
-    if not isinstance(one, KvDocument):
-        return other
-    return other if isinstance(other, KvDocument) and other.current > one.current else one

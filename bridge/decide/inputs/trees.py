@@ -224,12 +224,10 @@ class _NameResolver:
     aliases: set[str]
 
     def names_in_use(self) -> Iterator[str]:
-        """Yield the names of the secrets in use that are not configured below ``secrets``."""
-        for secret_id in self.swarm.services_by_secret:
-            version = self.swarm.version_by_id.get(secret_id)
-            ours = version is not None and version.instance == self.configured.instance
-            if version and ours and version.secret.lower() not in self.entries:
-                yield version.secret
+        """Return the names of the secrets in use that are not configured below ``secrets``."""
+        return (
+            version.secret for version in self._versions_of_trees(self.swarm.services_by_secret)
+        )
 
     def names_kept_without_service(self) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
@@ -241,7 +239,9 @@ class _NameResolver:
         """
         for tree in self.configured.trees:
             unlisted = self._folders_with_unknown_paths(tree)
-            for version in self._versions_kept_without_service(tree, is_fully_listed=not unlisted):
+            keeps_all = tree.mirror_all and unlisted
+            ids = self.swarm.version_by_id if keeps_all else self.swarm.version_ids_held_by_aliases
+            for version in self._versions_of_trees(ids):
                 name, source = version.secret, version.identity.source
                 path = tree.folder.path_of(source)
                 if path is None or self._is_secret_forgotten_or_path_gone(name):
@@ -250,21 +250,9 @@ class _NameResolver:
                 if path.startswith(unlisted) or any(claim.source == source for claim in claims):
                     yield name
 
-    def _versions_kept_without_service(
-        self, tree: Tree, *, is_fully_listed: bool
-    ) -> Iterator[SecretVersion]:
-        """Yield the versions that keep a tree's secret mirrored even if no service uses it.
-
-        These are normally the versions that an alias holds. For a tree with ``mirror: always``, all
-        versions count while Vault cannot list it fully, or while it exceeds ``max_secrets``.
-        """
-        swarm = self.swarm
-        ids = (
-            swarm.version_by_id.keys()
-            if tree.mirror_all and not is_fully_listed
-            else swarm.version_ids_held_by_aliases
-        )
-        for version in filter(None, map(swarm.version_by_id.get, ids)):
+    def _versions_of_trees(self, ids: Iterable[str]) -> Iterator[SecretVersion]:
+        """Yield this instance's versions with these ids, except those of entries."""
+        for version in self.swarm.versions_among(ids):
             is_ours = version.instance == self.configured.instance
             if is_ours and version.secret.lower() not in self.entries:
                 yield version

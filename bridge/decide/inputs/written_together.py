@@ -55,7 +55,10 @@ def related_paths_to_read(plan: Plan, context: Context) -> RelatedPaths:
         complete_at = max(_deadline_for_related_writes(version, context) for version in versions)
         changed = {version.identity.source for version in versions}
         for path in _kv_paths_of_service(service_id, context) - changed:
-            if context.vault.queried_at(path) < complete_at and _is_path_responsive(path, context):
+            # A path that hangs must not hold up the rotation of another path (I8).
+            latest = context.vault.result_for(path)
+            hangs = isinstance(latest, Unreadable) and (latest.hung or latest.everywhere)
+            if context.vault.queried_at(path) < complete_at and not hangs:
                 paths.add(path)
                 delay = max(delay, min(complete_at - context.now, SAME_CHANGE_WINDOW))
     return RelatedPaths(frozenset(paths), delay)
@@ -66,8 +69,7 @@ def _due_updates(plan: Plan, context: Context) -> Iterator[tuple[str, Iterable[S
     swarm = context.swarm
     for *_, action in plan.chains:
         if isinstance(action, RollService):
-            versions = (swarm.version_by_id.get(swap.to_id) for swap in action.swaps)
-            yield action.service_id, filter(None, versions)
+            yield action.service_id, swarm.versions_among(swap.to_id for swap in action.swaps)
     for hold in plan.holds:
         if hold.reason == Reason.CONTENT_DAMAGED and hold.service in swarm.service_by_name:
             newest = swarm.versions_of(context.instance, hold.secret)[:1]
@@ -92,15 +94,5 @@ def _deadline_for_related_writes(version: SecretVersion, context: Context) -> fl
 
 def _kv_paths_of_service(service_id: str, context: Context) -> set[Source]:
     service = context.swarm.service_by_id[service_id]
-    versions = filter(None, map(context.swarm.version_by_id.get, service.secret_ids))
-    sources = {version.identity.source for version in versions}
+    sources = {v.identity.source for v in context.swarm.versions_among(service.secret_ids)}
     return {source for source in sources if not source.leased and source in context.vault.paths}
-
-
-def _is_path_responsive(path: Source, context: Context) -> bool:
-    """Return whether a path is likely to answer, so that an update may wait for its read.
-
-    A path that hangs must not hold up the rotation of another path (I8).
-    """
-    latest = context.vault.result_for(path)
-    return not (isinstance(latest, Unreadable) and (latest.hung or latest.everywhere))

@@ -177,42 +177,23 @@ def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float)
         service=service,
         version_id=outcome.action.secret_id if isinstance(outcome.action, TendGeneration) else "",
     )
-    if isinstance(outcome.action, MintGeneration):
-        return _backoff_after_failure_to_issue(
-            backoff, outcome.action, before, now, lease_left=outcome.lease_left
-        )
-    return backoff
-
-
-def _backoff_after_failure_to_issue(
-    backoff: Backoff,
-    action: MintGeneration,
-    before: Backoff | None,
-    now: float,
-    *,
-    lease_left: bool,
-) -> Backoff:
-    """Return ``backoff``, adjusted for a failed attempt to issue a credential.
-
-    The result records the certificate's issuer and the pending request for a rotation, if any. A
-    new issuer or a new request can then end the backoff early.
-
-    ``lease_left`` says whether this attempt may have left a valid credential behind in Vault. If an
-    earlier attempt may have done so too, the backoff is six hours. That does not apply if services
-    urgently need the new credential.
-    """
+    if not isinstance(outcome.action, MintGeneration):
+        return backoff
+    # A new issuer, or a new request for a rotation, ends this backoff early.
+    action = outcome.action
     leases_left = before.leases_left if before else 0
     backoff = replace(
         backoff,
         issuer=action.issuer,
         request=action.request,
         since=now,
-        leases_left=leases_left + lease_left,
+        leases_left=leases_left + outcome.lease_left,
     )
     if before and (before.reason, before.request) == (backoff.reason, backoff.request):
         backoff = replace(backoff, since=before.since)
-    # One orphaned lease may be an accident, and services that have no other credential cannot wait.
-    if lease_left and leases_left and not action.is_urgent:
+    # A failed try may leave a valid credential behind in Vault. One such lease may be an accident,
+    # and services that have no other credential cannot wait.
+    if outcome.lease_left and leases_left and not action.is_urgent:
         message = f"{backoff.message}; without `rotate`, it is tried only four times a day"
         return replace(
             backoff,

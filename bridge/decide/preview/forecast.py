@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bridge.decide.cycle import decide
+from bridge.decide.decision import actions_in, service_updates_in
 from bridge.decide.preview.duration import estimated_seconds_for_all_rollouts
 from bridge.decide.rollout.admitting.waves import waves_for
 from bridge.model.configuration.desired import AskedBy, Desired, wave_index_of
@@ -75,17 +76,26 @@ def forecast_changes(
         plan: The plan that the next cycle would carry out, decided from ``world``.
     """
     world, plan = _simulate_adoptions(desired, world, plan, memory, now)
-    at_once = _without_rollout_limits(desired, len(world.swarm.services))
-    unlimited = _without_waves(at_once)
+    # Under `at_once`, no service waits for its turn. Under `unlimited`, none waits for a wave.
+    rollout = replace(
+        desired.rollout,
+        max_in_flight=len(world.swarm.services) + 1,
+        part_in_flight=0.0,
+        starts_with_one=False,
+        settle=0.0,
+    )
+    at_once = replace(desired, rollout=rollout)
+    secrets = tuple(replace(s, waves=None) if s.waves else s for s in desired.secrets)
+    unlimited = replace(desired, rollout=replace(rollout, waves=()), secrets=secrets)
     next_world, next_plan = world, plan
     if plan.chains or plan.holds:  # otherwise a second decision would only repeat the first
         next_world = simulate_plan(desired.instance, world, plan, now)
         next_world, next_plan = _simulate_requests(unlimited, next_world, memory, now)
     followers: set[str] = set()
-    if desired.rollout.starts_with_one and _updated_service_ids(next_plan):
-        followers = _services_waiting_for_first_service(
-            unlimited, next_world, next_plan, memory, now
-        )
+    if desired.rollout.starts_with_one and (updates := _updates_by_service(next_plan)):
+        # The followers are the services that `start_with_one` takes out of the plan.
+        limited = replace(unlimited, rollout=replace(unlimited.rollout, starts_with_one=True))
+        followers = updates.keys() - _updates_by_service(decide(limited, next_world, memory, now))
     stuck = _holds_waiting_for_blocked_wave(at_once, next_world, memory, now)
     changes = assign_waves(_changes_to_show(plan, next_plan, world.swarm, stuck), desired)
     rolled = {(name, c.service) for c in changes if c.service for name in c.secrets}
@@ -144,27 +154,6 @@ def _simulate_requests(
     return answered, decide(desired, answered, memory, now)
 
 
-def _without_rollout_limits(desired: Desired, services: int) -> Desired:
-    """Return the configuration changed so that no service has to wait its turn for an update.
-
-    ``max_in_flight`` is raised above ``services``, the number of services, ``start_with_one`` is
-    off, and the delay ``rollout.settle`` becomes 0.
-    """
-    rollout = replace(
-        desired.rollout,
-        max_in_flight=services + 1,
-        part_in_flight=0.0,
-        starts_with_one=False,
-        settle=0.0,
-    )
-    return replace(desired, rollout=rollout)
-
-
-def _without_waves(desired: Desired) -> Desired:
-    secrets = tuple(replace(s, waves=None) if s.waves else s for s in desired.secrets)
-    return replace(desired, rollout=replace(desired.rollout, waves=()), secrets=secrets)
-
-
 def _holds_waiting_for_blocked_wave(
     desired: Desired, world: World, memory: Memory, now: float
 ) -> Mapping[_SecretAndService, Hold]:
@@ -173,22 +162,6 @@ def _holds_waiting_for_blocked_wave(
         return {}
     waiting = (h for h in decide(desired, world, memory, now).holds if not h.waits)
     return {(h.secret, h.service): h for h in waiting if h.reason == Reason.WAITING_FOR_WAVE}
-
-
-def _services_waiting_for_first_service(
-    desired: Desired, world: World, plan: Plan, memory: Memory, now: float
-) -> set[str]:
-    """Return the ids of the services that ``start_with_one`` would take out of a plan.
-
-    Args:
-        desired: The configuration without any limit, from which ``plan`` was decided.
-    """
-    limited = replace(desired, rollout=replace(desired.rollout, starts_with_one=True))
-    return _updated_service_ids(plan) - _updated_service_ids(decide(limited, world, memory, now))
-
-
-def _updated_service_ids(plan: Plan) -> set[str]:
-    return {a.service_id for chain in plan.chains for a in chain if isinstance(a, RollService)}
 
 
 # --- simulating a plan ----------------------------------------------------------------------------
@@ -202,12 +175,12 @@ def simulate_plan(instance: str, world: World, plan: Plan, now: float) -> World:
     swarm, vault = world.swarm, world.vault
     secrets = {secret.id: secret for secret in swarm.secrets}
     requests, has_state = dict(swarm.operator_requests), swarm.has_state
-    for action in (action for chain in plan.chains for action in chain):
+    for action in actions_in(plan.chains):
         match action:
             case CreateSecret():
-                secrets |= _simulated_secret_for_each_file(
-                    action, _simulated_mirrored_secret(action, now)
-                )
+                name, driver = action.docker_name, action.content.template_driver
+                mirrored = DockerSecret(f"planned {name}", name, now, action.labels, driver)
+                secrets |= _simulated_secret_for_each_file(action, mirrored)
             case MintGeneration():
                 issued = _simulated_credential_secret(instance, action, vault, now)
                 secrets |= _simulated_secret_for_each_file(action, issued)
@@ -246,13 +219,6 @@ def _simulated_secret_for_each_file(
     return {secret.id: secret for secret in secrets}
 
 
-def _simulated_mirrored_secret(action: CreateSecret, now: float) -> DockerSecret:
-    driver = action.content.template_driver
-    return DockerSecret(
-        f"planned {action.docker_name}", action.docker_name, now, action.labels, driver
-    )
-
-
 def _simulated_credential_secret(
     instance: str, action: MintGeneration, vault: VaultView, now: float
 ) -> DockerSecret:
@@ -261,16 +227,6 @@ def _simulated_credential_secret(
     document = vault.paths.get(source)
     if isinstance(document, StaticDocument) and not action.rotate and action.role in document.roles:
         issued_at = document.roles[action.role].rotated
-    labels = _simulated_generation_labels(instance, action, issued_at)
-    ready = now - 2 * source.delay  # so that the rollouts which follow are forecast too
-    return DockerSecret(f"planned {action.docker_name}", action.docker_name, ready, labels)
-
-
-def _simulated_generation_labels(
-    instance: str, action: MintGeneration, issued_at: str
-) -> dict[str, str]:
-    """Return the labels of a simulated generation, with a made-up lease and accessor."""
-    source = action.source
     identity = Identity(source, ROLE_PATH_CREATED, action.version, issued_at)
     credential_labels = lease_labels("", "", action.role)
     if source.has_lease:
@@ -282,7 +238,9 @@ def _simulated_generation_labels(
             source.role_name, "planned", parse_seconds(issued_at) + _FORECAST_TTL, ""
         )
     non_empty = {key: value for key, value in credential_labels.items() if value}
-    return {**identity_labels(instance, action.secret, identity), **non_empty, **action.labels}
+    labels = {**identity_labels(instance, action.secret, identity), **non_empty, **action.labels}
+    ready = now - 2 * source.delay  # so that the rollouts which follow are forecast too
+    return DockerSecret(f"planned {action.docker_name}", action.docker_name, ready, labels)
 
 
 def _vault_view_with_simulated_credential(
@@ -319,12 +277,9 @@ def _changes_to_show(
         stuck: The pairs of secret and service whose wave cannot start until an operator acts. Their
             rollouts in ``next_plan`` are left out.
     """
-    actions = [action for chain in plan.chains for action in chain]
+    actions = actions_in(plan.chains)
     yield from _changes_that_create_secrets(actions)
-    begun, later = (
-        _updates_by_service(actions),
-        _updates_by_service(action for chain in next_plan.chains for action in chain),
-    )
+    begun, later = _updates_by_service(plan), _updates_by_service(next_plan)
     asked_by = {(c.name, s.name): s.asked_by for c in next_plan.conditions for s in c.services}
     for service_id in begun | later:
         roll = _merge_service_updates(begun.get(service_id), later.get(service_id), stuck)
@@ -357,22 +312,14 @@ def assign_waves(changes: Iterable[Change], desired: Desired) -> tuple[Change, .
     numbered = (
         replace(c, wave=wave_by_change[c.id] + 1) if c.id in wave_by_change else c for c in changes
     )
-    return tuple(sorted(numbered, key=_display_order))
+    return tuple(sorted(numbered, key=lambda change: (_DISPLAY_ORDER[change.kind], change.wave)))
 
 
-_AFTER_ROLLS = frozenset((ChangeKind.REMOVE, ChangeKind.END))
+_DISPLAY_ORDER = {ChangeKind.CREATE: 0, ChangeKind.ROLL: 1, ChangeKind.REMOVE: 2, ChangeKind.END: 2}
 
 
-def _display_order(change: Change) -> tuple[int, int]:
-    if change.kind == ChangeKind.CREATE:
-        return 0, change.wave
-    if change.kind in _AFTER_ROLLS:
-        return 2, change.wave
-    return 1, change.wave
-
-
-def _updates_by_service(actions: Iterable[Action]) -> dict[str, RollService]:
-    return {action.service_id: action for action in actions if isinstance(action, RollService)}
+def _updates_by_service(plan: Plan) -> dict[str, RollService]:
+    return {roll.service_id: roll for roll in service_updates_in(plan.chains)}
 
 
 def _merge_service_updates(

@@ -16,11 +16,12 @@ since the review is hidden, so that no service waits for it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import decide
+from bridge.decide.decision import actions_in, service_updates_in
 from bridge.decide.preview.forecast import is_shown_as_change
 from bridge.model.cycle.actions import (
     Action,
@@ -55,7 +56,7 @@ def without_unreviewed_versions(world: World, plan: Plan, reviewed: PlanFile) ->
     or role is replaced by the error ``NotInPlan``.
     """
     hidden: dict[Source, Document | Unreadable] = {}
-    for action in (action for chain in plan.chains for action in chain):
+    for action in actions_in(plan.chains):
         if isinstance(action, CreateSecret | MintGeneration):
             created = action if isinstance(action, MintGeneration) else action.identity
             if not _is_allowed_by_reviewed_plan(action, world.swarm, reviewed, ()):
@@ -77,11 +78,9 @@ def reviewed_plan(plan: Plan, context: Context, reviewed: PlanFile, begun: Colle
     desired = context.desired
     while True:
         held = {
-            action.service_id
-            for chain in plan.chains
-            for action in chain
-            if isinstance(action, RollService)
-            and not _may_update_service(action, context.swarm, reviewed, begun)
+            roll.service_id
+            for roll in service_updates_in(plan.chains)
+            if not _may_update_service(roll, context.swarm, reviewed, begun)
         }
         if held <= desired.unreviewed:
             return only_reviewed_changes(plan, context.swarm, reviewed, begun)
@@ -107,13 +106,17 @@ def only_reviewed_changes(
             dropped.append(chain)
     if not dropped:
         return plan
-    holds = tuple(hold for chain in dropped for hold in _holds_for_unreviewed_actions(chain))
+    holds = tuple(_holds_for_unreviewed_actions(actions_in(dropped)))
     held = {(hold.secret, hold.service) for hold in holds}
     conditions = tuple(
         _with_unreviewed_changes_held(condition, held) for condition in plan.conditions
     )
     # The hold of a dropped switch would claim that the switch comes by itself.
-    others = (hold for hold in plan.holds if not _is_hold_for_unreviewed_switch(hold, held))
+    others = (
+        h
+        for h in plan.holds
+        if h.reason != Reason.ALIAS_SWITCHING or (h.secret, h.service) not in held
+    )
     return replace(
         plan,
         chains=tuple(kept),
@@ -121,10 +124,6 @@ def only_reviewed_changes(
         conditions=conditions,
         rolling=any(s.state == State.ROLLING for c in conditions for s in c.services),
     )
-
-
-def _is_hold_for_unreviewed_switch(hold: Hold, held: Collection[tuple[str, str]]) -> bool:
-    return hold.reason == Reason.ALIAS_SWITCHING and (hold.secret, hold.service) in held
 
 
 def _is_allowed_by_reviewed_plan(
@@ -184,12 +183,12 @@ def _may_update_service(
     return moves <= set(planned.moves) and (action.service_id in begun or index == planned.index)
 
 
-def _holds_for_unreviewed_actions(chain: Chain) -> Iterator[Hold]:
+def _holds_for_unreviewed_actions(actions: Iterable[Action]) -> Iterator[Hold]:
     """Yield the holds that report actions which were dropped because nobody has reviewed them.
 
     Dropped removals and revocations get no hold.
     """
-    for action in chain:
+    for action in actions:
         if isinstance(action, CreateSecret | MintGeneration | RollService | SwitchAlias):
             names, service = affected_names(action)
             for name in names:

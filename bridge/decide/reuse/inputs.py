@@ -95,7 +95,18 @@ def keys_of_changed_inputs(before: Context, after: Context) -> Iterator[Key]:
     """
     yield from _keys_changed_in_swarm(before.swarm, after.swarm)
     yield from _keys_changed_in_vault(before, after)
-    yield from _keys_changed_in_memory(before, after)
+    # Some fields of the memory need no comparing. A secret with a backoff, or with a version that
+    # is still being tried, is decided in every cycle anyway. And a newly remembered time changes
+    # nothing, since the previous decision used the current time in its place.
+    former, memory = before.memory, after.memory
+    yield from map(secret_key, changed_keys(former.first_observed, memory.first_observed))
+    yield from map(secret_key, changed_keys(former.verdicts, memory.verdicts))
+    yield from map(
+        secret_key, changed_keys(former.pending_confirmations, memory.pending_confirmations)
+    )
+    yield from changed_keys(former.vanished, memory.vanished)
+    yield from changed_keys(former.lives, memory.lives)
+    yield from map(docker_name_key, former.values ^ memory.values)
 
 
 def _keys_changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
@@ -136,21 +147,3 @@ def _keys_changed_in_vault(before: Context, after: Context) -> Iterator[Key]:
         rotate_on = secret.lease.rotate_on
         if (rotate_on and rotate_on in changed) or (lease and lease.role in changed):
             yield secret_key(secret.name)
-
-
-def _keys_changed_in_memory(before: Context, after: Context) -> Iterator[Key]:
-    """Yield the id or name of each secret or swarm object whose entry in the memory has changed.
-
-    Some fields of the memory need no comparing. A secret with a backoff, or with a version that is
-    still being tried, is decided in every cycle anyway. And a newly remembered time changes
-    nothing, since the previous decision used the current time in its place.
-    """
-    former, memory = before.memory, after.memory
-    yield from map(secret_key, changed_keys(former.first_observed, memory.first_observed))
-    yield from map(secret_key, changed_keys(former.verdicts, memory.verdicts))
-    yield from map(
-        secret_key, changed_keys(former.pending_confirmations, memory.pending_confirmations)
-    )
-    yield from changed_keys(former.vanished, memory.vanished)
-    yield from changed_keys(former.lives, memory.lives)
-    yield from map(docker_name_key, former.values ^ memory.values)

@@ -20,6 +20,7 @@ from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import PlanWithSteps, decide_with_steps
+from bridge.decide.decision import actions_in
 from bridge.decide.inputs.resolve import ResolvedConfiguration
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.reuse.inputs import keys_of_changed_inputs, must_decide_all_secrets
@@ -30,6 +31,7 @@ from bridge.decide.reuse.results import (
     extend_result_to_all_services,
     results_by_secret,
     service_deadlines,
+    service_rollouts,
 )
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.actions import Chain, RollService, WakeUpdater, affected_names
@@ -308,87 +310,52 @@ class IncrementalPlanner:
         self._results.update(results)
         self._service_deadlines.update(service_deadlines(decided))
         self._rollouts.update(decided.plan.rollouts)
-        for users in decided.services.users.values():
-            for rollout in users:
-                if rollout.queue_position is not None:
-                    name = rollout.service.name
-                    self._queue[name] = (
-                        rollout.queue_position,
-                        self._positions.get(name, inf),
-                        name,
-                    )
+        for rollout in service_rollouts(decided):
+            if rollout.queue_position is not None:
+                name = rollout.service.name
+                self._queue[name] = (rollout.queue_position, self._positions.get(name, inf), name)
         # An update that names no secret must be decided again, too.
         self._keys_to_decide_again = set(_ids_of_services_to_update(decided.plan.chains))
 
     def _merge_with_cached_results(
         self, plan: Plan, reused: Sequence[SecretResult], inputs: Context
     ) -> Plan:
-        """Return the plan of a group, completed with the results of all other secrets."""
+        """Return the plan of a group, completed with the cached results of all other secrets."""
+        # Each reused result adds its postponed actions, and says when it next needs a cycle.
+        chains = list(filterfalse(only_mirrors_kv_versions, plan.chains))
+        unconfirmed = set(plan.unconfirmed)
+        moving = plan.moving
+        wake_at = min([plan.wake_at or inf, *(t.wake_at for t in self._service_deadlines.values())])
+        for result in reused:
+            chains += result.postponed
+            unconfirmed |= result.unconfirmed
+            moving = moving or result.is_rolling
+            wake_at = min(wake_at, result.wake_at)
+
+        # All secrets report, and mirror their new versions, in the order of the configuration.
         results = dict(self._results)
         configured = [results.pop(secret.name) for secret in inputs.desired.secrets]
-        reports = _plan_from_secret_results((*configured, *results.values()))
-        plan = _with_cached_results(plan, reused, self._service_deadlines.values())
+        holds: list[Hold] = []
+        notices: list[Hold] = []
+        conditions: list[Condition] = []
+        for result in (*configured, *results.values()):
+            chains += result.creations
+            holds += result.holds
+            notices += result.notices
+            if result.condition:
+                conditions.append(result.condition)
         return replace(
             plan,
-            chains=(*filterfalse(only_mirrors_kv_versions, plan.chains), *reports.chains),
-            holds=reports.holds,
-            conditions=reports.conditions,
-            notices=reports.notices,
+            chains=tuple(chains),
+            holds=tuple(holds),
+            conditions=tuple(conditions),
+            notices=tuple(notices),
             rollouts=dict(self._rollouts),
+            unconfirmed=frozenset(unconfirmed),
+            wake_at=None if wake_at == inf else wake_at,
+            rolling=plan.rolling or moving,
+            moving=moving,
         )
-
-
-def _plan_from_secret_results(results: Iterable[SecretResult]) -> Plan:
-    """Combine the results of single secrets into a plan of their conditions, holds and notices.
-
-    The plan's only actions are those that mirror new versions.
-    """
-    creations: list[Chain] = []
-    holds: list[Hold] = []
-    notices: list[Hold] = []
-    conditions: list[Condition] = []
-    for result in results:
-        creations += result.creations
-        holds += result.holds
-        notices += result.notices
-        if result.condition:
-            conditions.append(result.condition)
-    return Plan(
-        chains=tuple(creations),
-        holds=tuple(holds),
-        conditions=tuple(conditions),
-        notices=tuple(notices),
-    )
-
-
-def _with_cached_results(
-    plan: Plan, reused: Iterable[SecretResult], services: Iterable[ServiceDeadlines]
-) -> Plan:
-    """Return a group's plan, extended by the cached results of the secrets outside the group.
-
-    Each cached result adds these to the plan:
-
-    - The secret's postponed actions.
-    - The time at which it next needs a cycle.
-    - Whether one of its rollouts is under way.
-    - The ids of its credentials that are not known to work.
-    """
-    chains, unconfirmed = list(plan.chains), set(plan.unconfirmed)
-    moving = plan.moving
-    wake_at = min([plan.wake_at or inf, *(times.wake_at for times in services)])
-    for result in reused:
-        chains += result.postponed
-        unconfirmed |= result.unconfirmed
-        moving = moving or result.is_rolling
-        wake_at = min(wake_at, result.wake_at)
-    return replace(
-        plan,
-        chains=tuple(chains),
-        unconfirmed=frozenset(unconfirmed),
-        wake_at=None if wake_at == inf else wake_at,
-        rolling=plan.rolling or moving,
-        moving=moving,
-    )
 
 
 def _decide_group_in_isolation(
@@ -418,8 +385,7 @@ def _secret_limited_to_services(secret: DesiredSecret, services: Collection[str]
 
 
 def _ids_of_services_to_update(chains: Iterable[Chain]) -> Iterator[str]:
-    for chain in chains:
-        yield from (a.service_id for a in chain if isinstance(a, RollService | WakeUpdater))
+    return (a.service_id for a in actions_in(chains) if isinstance(a, RollService | WakeUpdater))
 
 
 def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects) -> Memory:

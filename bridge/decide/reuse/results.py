@@ -103,7 +103,7 @@ def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
         return True  # what is missing is compared with the number of all secrets
     if any(request.do == RequestCommand.ADOPT for request in swarm.operator_requests.values()):
         return True  # it searches all hand-made Docker secrets
-    for rollout in _service_rollouts(decided):
+    for rollout in service_rollouts(decided):
         is_due = any(binding.swap for binding in rollout.bindings.values())
         if is_due and is_bridge_service(rollout.service, decided.context):
             return True  # the bridge's own service comes after all others
@@ -136,7 +136,7 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
     The result is keyed by service name. Services whose decision never expires are left out.
     """
     context, times = decided.context, {}
-    for rollout in set(_service_rollouts(decided)):
+    for rollout in set(service_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
         valid_until = NOT_REUSABLE
         if _may_reuse_service_decision(rollout, context):
@@ -234,7 +234,8 @@ def _affected_secret_name(chain: Chain) -> str:
     return name
 
 
-def _service_rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
+def service_rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
+    """Yield the rollout of each service, once for each secret that the service has."""
     for users in decided.services.users.values():
         yield from users
 
@@ -248,9 +249,7 @@ def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float
 
     # A time that names no secret, such as that of the next window, may concern any of them.
     unassigned = set(decided.decision.wake).difference(at for _, at in wakeups)
-    unassigned.difference_update(
-        at for rollout in _service_rollouts(decided) for at in rollout.wake
-    )
+    unassigned.difference_update(at for rollout in service_rollouts(decided) for at in rollout.wake)
     for condition in decided.plan.conditions:
         yield from ((condition.name, at) for at in unassigned)
     for target in decided.versions.targets:

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 
 from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
 from bridge.decide.versions.docker_names import taken_name_of_version
@@ -124,6 +125,11 @@ class SecretTarget:
         return (*self.versions, *self.others) if self.others else self.versions
 
     @property
+    def newest(self) -> SecretVersion | None:
+        """The newest mirrored version from the configured source; None if there is none."""
+        return self.versions[0] if self.versions else None
+
+    @property
     def newest_usable(self) -> SecretVersion | None:
         """The newest version from the configured source that is still usable; None if none is.
 
@@ -152,11 +158,8 @@ class SecretTarget:
     @property
     def operator_rollback_target(self) -> SecretVersion | None:
         """The version that an operator's latest `rollback` returned to; None if there is none."""
-        below_rollback = False
-        for version in self.versions:
-            if version.rolled_back:
-                below_rollback = True
-            elif below_rollback:
+        for newer, version in pairwise(self.versions):
+            if newer.rolled_back and not version.rolled_back:
                 return version
         return None
 
@@ -265,12 +268,10 @@ class SecretTarget:
         with no other change in the same update. A version also gets another try if the service
         has failed both with and without it.
         """
-        if not self.versions:
+        newest = self.newest
+        if newest is None or newest.id in self.retired_ids:
             return None
-        newest = self.versions[0]
-        if newest.id in self.retired_ids or not newest.will_be_retried_on(service_id):
-            return None
-        return newest
+        return newest if newest.will_be_retried_on(service_id) else None
 
 
 def find_target(
@@ -327,8 +328,13 @@ def _current_version_in_vault(
     document = vault.unusable.get(secret.name) or vault.result_for(secret.source)
     if isinstance(document, Unreadable):
         waits = document.reason == Reason.LOOKING_AGAIN
-        hold = _make_hold(secret, document.reason, document.message, waits=waits)
-        hold = replace(hold, steps=advice_for_vault_error(document))
+        hold = Hold(
+            secret=secret.name,
+            reason=document.reason,
+            message=document.message,
+            waits=waits,
+            steps=advice_for_vault_error(document),
+        )
         if document.is_vault_unavailable and vault.again:
             hold = replace(hold, next_read=vault.again)
         return unusable_version_number(document), None, hold
@@ -584,14 +590,9 @@ def _is_resync_due(
     if request is None or request.shape != secret.content.shape:
         return False
     usable = next((copy for copy in copies if not copy.is_quarantined_for_all), None)
-    for copy in copies:
-        if copy.shape != request.shape:
-            continue
-        if copy == usable:
-            return False  # the request is fulfilled
-        if copy.quarantined:
-            return False  # this content has failed, and is not created again
-    return True
+    return not any(
+        copy == usable or copy.quarantined for copy in copies if copy.shape == request.shape
+    )
 
 
 def _create_action_or_hold(
@@ -618,11 +619,7 @@ def _create_action_or_hold(
     for docker_name in candidate_docker_names(secret.first_file_base_name, current, remade):
         taken = taken_name_of_version(secret, docker_name, instance, swarm, target.alias_names)
         if taken is None:
-            action = _create_secret_action(target, current, docker_name, instance)
-            earlier = reference_versions_for_damage_check(
-                secret.name, current, target.all_versions, swarm
-            )
-            return replace(action, predecessors=earlier)
+            return _create_secret_action(target, current, docker_name, instance, swarm)
         holder = taken.stranger
         if holder is None:
             continue  # this bridge needs the name for something else; the next has a suffix (I12)
@@ -633,7 +630,7 @@ def _create_action_or_hold(
 
 
 def _create_secret_action(
-    target: SecretTarget, current: Identity, docker_name: str, instance: str
+    target: SecretTarget, current: Identity, docker_name: str, instance: str, swarm: SwarmView
 ) -> CreateSecret:
     secret = target.secret
     return CreateSecret(
@@ -647,6 +644,9 @@ def _create_secret_action(
         former=None,
         earlier=tuple((version.id, version.docker_name) for version in target.all_versions),
         files={version.id: version.files for version in target.all_versions},
+        predecessors=reference_versions_for_damage_check(
+            secret.name, current, target.all_versions, swarm
+        ),
     )
 
 

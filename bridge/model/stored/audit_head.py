@@ -10,8 +10,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from bridge.errors import PARSE_ERRORS
-from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.labels import PREFIX, none_if_damaged, only_set
 
 AUDIT = f"{PREFIX}audit"
 
@@ -47,28 +46,23 @@ class AuditHead:
     def write(self) -> str:
         """Serialise this record for the state config's label ``audit``."""
         raw = {"seq": self.seq, "hash": self.hash, "at": self.at, "bridge": self.bridge}
-        optional = {
-            "signed": self.signed,
-            "trouble": self.error,
-            "holds": self.holds,
-            "lost": self.lost,
-        }
-        return json.dumps(raw | {key: value for key, value in optional.items() if value})
+        optional = only_set(
+            signed=self.signed, trouble=self.error, holds=self.holds, lost=self.lost
+        )
+        return json.dumps(raw | optional)
 
     @classmethod
-    def read(cls, text: str) -> AuditHead | None:
+    @none_if_damaged
+    def read(cls, text: str) -> AuditHead:
         """Parse the state config's label ``audit``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            return cls(
-                seq=int(raw["seq"]),
-                hash=str(raw["hash"]),
-                at=str(raw.get("at", "")),
-                bridge=str(raw.get("bridge", "")),
-                signed=int(raw.get("signed", 0)),
-                error=str(raw.get("trouble", "")),
-                holds=bool(raw.get("holds")),
-                lost=bool(raw.get("lost")),
-            )
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        return cls(
+            seq=int(raw["seq"]),
+            hash=str(raw["hash"]),
+            at=str(raw.get("at", "")),
+            bridge=str(raw.get("bridge", "")),
+            signed=int(raw.get("signed", 0)),
+            error=str(raw.get("trouble", "")),
+            holds=bool(raw.get("holds")),
+            lost=bool(raw.get("lost")),
+        )

@@ -11,9 +11,9 @@ import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.stored.field_record import FieldRecord
 from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import none_if_damaged
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,17 +84,15 @@ class ContentDates:
         return json.dumps(label, sort_keys=True)
 
     @classmethod
+    @none_if_damaged
     def read(cls, text: str) -> ContentDates | None:
         """Parse a version's label ``content``; return None if it is damaged."""
-        try:
-            label = json.loads(text)
-            files, oldest = label["files"], label["oldest"]
-            field, field_created = str(label.get("field", "")), label.get("field_created", "")
-            for time in (*files.values(), *filter(None, [field_created])):
-                parse_nanoseconds(time)
-            if oldest not in files:
-                return None
-            unchanged = label.get("unchanged") is True
-            return cls(files, oldest, unchanged, field=field, field_created=field_created)
-        except PARSE_ERRORS:
+        label = json.loads(text)
+        files, oldest = label["files"], label["oldest"]
+        field, field_created = str(label.get("field", "")), label.get("field_created", "")
+        for time in (*files.values(), *filter(None, [field_created])):
+            parse_nanoseconds(time)
+        if oldest not in files:
             return None
+        unchanged = label.get("unchanged") is True
+        return cls(files, oldest, unchanged, field=field, field_created=field_created)

@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import none_if_damaged
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,15 +35,11 @@ class ContentOrigin:
         return json.dumps(asdict(self))
 
     @classmethod
-    def read(cls, text: str) -> ContentOrigin | None:
+    @none_if_damaged
+    def read(cls, text: str) -> ContentOrigin:
         """Parse a version's label ``since``; return None if it is empty or damaged."""
-        if not text:
-            return None
-        try:
-            label = json.loads(text)
-            parse_nanoseconds(label["created"])
-            rotated = label.get("rotated") is True
-            through = None if label.get("through") is None else int(label["through"])
-            return cls(int(label["version"]), label["created"], rotated, through)
-        except PARSE_ERRORS:
-            return None
+        label = json.loads(text)
+        parse_nanoseconds(label["created"])
+        rotated = label.get("rotated") is True
+        through = None if label.get("through") is None else int(label["through"])
+        return cls(int(label["version"]), label["created"], rotated, through)

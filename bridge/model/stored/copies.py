@@ -20,10 +20,9 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import ClassVar
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE
+from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE, none_if_damaged
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,20 +51,18 @@ def write_label_copy(secret: LabelCopy) -> str:
     return json.dumps(copy, sort_keys=True, ensure_ascii=False)
 
 
-def read_label_copy(version_id: str, text: str) -> LabelCopy | None:
+@none_if_damaged
+def read_label_copy(version_id: str, text: str) -> LabelCopy:
     """Parse the copy of a version's name and labels; return None if it is damaged."""
-    try:
-        copy = json.loads(text)
-        return LabelCopy(
-            version_id,
-            str(copy["name"]),
-            float(copy["created"]),
-            {str(label): str(value) for label, value in copy["labels"].items()},
-            str(copy["driver"]),
-            revision=int(copy["revision"]),
-        )
-    except PARSE_ERRORS:
-        return None
+    copy = json.loads(text)
+    return LabelCopy(
+        version_id,
+        str(copy["name"]),
+        float(copy["created"]),
+        {str(label): str(value) for label, value in copy["labels"].items()},
+        str(copy["driver"]),
+        revision=int(copy["revision"]),
+    )
 
 
 def latest_label_copies(
@@ -82,22 +79,15 @@ def latest_label_copies(
                 continue
             version_id = label.removeprefix(COPY)
             copy = None if version_id in ignored_ids else read_label_copy(version_id, text)
-            if copy is None or not _is_same_instance_and_secret(copy, labels):
+            if copy is None or ALIAS_OF in copy.labels or INSTANCE not in labels:
+                continue
+            # One instance or secret must not supply another's versions. A config has no secret.
+            owner = (key for key in (INSTANCE, SECRET) if key in labels)
+            if any(copy.labels.get(key) != labels[key] for key in owner):
                 continue
             if version_id not in latest or latest[version_id].revision < copy.revision:
                 latest[version_id] = copy
     return latest
-
-
-def _is_same_instance_and_secret(copy: DockerSecret, keeper: Mapping[str, str]) -> bool:
-    """Return whether a copy of labels has the instance and secret of the object that stores it.
-
-    ``keeper`` has the labels of that Docker secret or config. The check prevents one instance from
-    supplying the versions of another instance. The result is also False for a copy of an alias.
-    """
-    own = (label for label in (INSTANCE, SECRET) if label in keeper)  # a config has no secret
-    is_same = INSTANCE in keeper and all(copy.labels.get(label) == keeper[label] for label in own)
-    return is_same and ALIAS_OF not in copy.labels
 
 
 def label_copies_in_state_config(labels: Mapping[str, str]) -> dict[str, str]:

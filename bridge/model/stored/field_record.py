@@ -16,10 +16,10 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.configuration.desired import may_be_a_credential
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import none_if_damaged
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -96,30 +96,24 @@ class FieldRecord:
         return json.dumps(label, separators=(",", ":"))
 
     @classmethod
+    @none_if_damaged
     def read(cls, text: str) -> FieldRecord | None:
         """Parse a version's label ``fields``; return None if it is empty or damaged."""
-        if not text:
-            return None
-        try:
-            label = json.loads(text)
-            record = cls(
-                dates=label["dates"],
-                files={file: tuple(names) for file, names in label.get("files", {}).items()},
-                former=ReplacedVersion(**label["former"]) if "former" in label else None,
-                replaced=label.get("replaced", {}),
-                unread=tuple(map(str, label.get("unread", ()))),
-                added=tuple(map(str, label.get("added", ()))),
-                removed=tuple(map(str, label.get("removed", ()))),
-                uncompared=tuple(map(str, label.get("uncompared", ()))),
-                maybe_added=tuple(map(str, label.get("maybe_added", ()))),
-                gone={id_: tuple(map(str, names)) for id_, names in label.get("gone", {}).items()},
-                moved={id_: dict(names) for id_, names in label.get("moved", {}).items()},
-            )
-            for date in (*record.dates.values(), *record.replaced.values()):
-                parse_nanoseconds(date)
-            is_consistent = record.dates.keys() >= set(record.replaced).union(
-                *record.files.values()
-            )
-        except PARSE_ERRORS:
-            return None
+        label = json.loads(text)
+        record = cls(
+            dates=label["dates"],
+            files={file: tuple(names) for file, names in label.get("files", {}).items()},
+            former=ReplacedVersion(**label["former"]) if "former" in label else None,
+            replaced=label.get("replaced", {}),
+            unread=tuple(map(str, label.get("unread", ()))),
+            added=tuple(map(str, label.get("added", ()))),
+            removed=tuple(map(str, label.get("removed", ()))),
+            uncompared=tuple(map(str, label.get("uncompared", ()))),
+            maybe_added=tuple(map(str, label.get("maybe_added", ()))),
+            gone={id_: tuple(map(str, names)) for id_, names in label.get("gone", {}).items()},
+            moved={id_: dict(names) for id_, names in label.get("moved", {}).items()},
+        )
+        for date in (*record.dates.values(), *record.replaced.values()):
+            parse_nanoseconds(date)
+        is_consistent = record.dates.keys() >= set(record.replaced).union(*record.files.values())
         return record if is_consistent else None

@@ -24,7 +24,7 @@ from typing import Any
 from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.versions.labels import BLOCKED, QUARANTINE
+from bridge.model.versions.labels import BLOCKED, QUARANTINE, none_if_damaged, only_set
 
 VERSION_ID_KEY = "Of"
 """The key in a recorded reference that holds the version id, if it differs from ``SecretID``."""
@@ -106,17 +106,12 @@ class RollRecord:
 
     def write(self) -> str:
         """Serialise the rollout record for a version's label ``roll.<service id>``."""
-        numbers = {
-            "run": self.run,
-            "longest": self.longest_run,
-            "scaled": self.scaled_from,
-            "up": self.uptime,
-        }
+        numbers = only_set(
+            run=self.run, longest=self.longest_run, scaled=self.scaled_from, up=self.uptime
+        )
         if self.is_done_and_cannot_reopen:
-            details = {"repairs": self.repairs, "skipped": self.skipped, **numbers, "job": self.job}
-            return json.dumps(
-                {"at": self.at, "done": self.done} | {k: v for k, v in details.items() if v}
-            )
+            details = only_set(repairs=self.repairs, skipped=self.skipped, **numbers, job=self.job)
+            return json.dumps({"at": self.at, "done": self.done, **details})
         raw = {
             "before": list(self.before),
             "index": self.index,
@@ -124,48 +119,46 @@ class RollRecord:
             "frame": self.template_hash,
             "started": self.started,
         }
-        flags = {
-            "ill": self.unhealthy,
-            "back": self.is_rollback,
-            "baked": self.baked,
-            "repairs": self.repairs,
-            "untried": self.untried,
-            "in_vain": self.starts_in_vain,
-            "job": self.job,
-        }
-        raw |= {"done": self.done} if self.done else {}
-        raw |= {name: number for name, number in numbers.items() if number}
-        return json.dumps(raw | {name: True for name, is_set in flags.items() if is_set})
+        optional = only_set(
+            done=self.done,
+            **numbers,
+            ill=self.unhealthy,
+            back=self.is_rollback,
+            baked=self.baked,
+            repairs=self.repairs,
+            untried=self.untried,
+            in_vain=self.starts_in_vain,
+            job=self.job,
+        )
+        return json.dumps(raw | optional)
 
     @classmethod
-    def read(cls, text: str) -> RollRecord | None:
+    @none_if_damaged
+    def read(cls, text: str) -> RollRecord:
         """Parse a version's label ``roll.<service id>``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            before = tuple(dict(ref) for ref in raw.get("before", ()))
-            record = cls(
-                before=before,
-                index=int(raw.get("index", 0)),
-                at=str(raw["at"]),
-                done=str(raw.get("done", "")),
-                template_hash=str(raw.get("frame", "")),
-                unhealthy=bool(raw.get("ill")),
-                started=float(raw.get("started", 0.0)),
-                is_rollback=bool(raw.get("back")),
-                baked=bool(raw.get("baked")),
-                repairs=bool(raw.get("repairs")),
-                untried=bool(raw.get("untried")),
-                skipped=bool(raw.get("skipped")),
-                run=float(raw.get("run", 0.0)),
-                job=bool(raw.get("job")),
-                longest_run=float(raw.get("longest", 0.0)),
-                scaled_from=int(raw.get("scaled", 0)),
-                uptime=int(raw.get("up", 0)),
-                starts_in_vain=bool(raw.get("in_vain")),
-            )
-            _ = record.baseline_ids  # raises if a reference is malformed
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        before = tuple(dict(ref) for ref in raw.get("before", ()))
+        record = cls(
+            before=before,
+            index=int(raw.get("index", 0)),
+            at=str(raw["at"]),
+            done=str(raw.get("done", "")),
+            template_hash=str(raw.get("frame", "")),
+            unhealthy=bool(raw.get("ill")),
+            started=float(raw.get("started", 0.0)),
+            is_rollback=bool(raw.get("back")),
+            baked=bool(raw.get("baked")),
+            repairs=bool(raw.get("repairs")),
+            untried=bool(raw.get("untried")),
+            skipped=bool(raw.get("skipped")),
+            run=float(raw.get("run", 0.0)),
+            job=bool(raw.get("job")),
+            longest_run=float(raw.get("longest", 0.0)),
+            scaled_from=int(raw.get("scaled", 0)),
+            uptime=int(raw.get("up", 0)),
+            starts_in_vain=bool(raw.get("in_vain")),
+        )
+        _ = record.baseline_ids  # raises if a reference is malformed
         return record
 
 
@@ -211,7 +204,7 @@ class RetriesWithoutVerdict:
     def write(self) -> dict[str, object]:
         """Return the ``tries`` field of a quarantine's label."""
         raw = {"frame": self.template_hash, "at": self.at, "count": self.count}
-        return raw | {"on_healthy": self.on_healthy} | ({"is_late": True} if self.is_late else {})
+        return raw | {"on_healthy": self.on_healthy} | only_set(is_late=self.is_late)
 
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> RetriesWithoutVerdict:
@@ -259,12 +252,9 @@ class Quarantine:
 
     def write(self) -> str:
         """Serialise the quarantine for a version's ``aside`` label."""
-        raw: dict[str, object] = {"by": self.by, "at": self.at, "why": self.why}
-        if self.tries:
-            raw["tries"] = self.tries.write()
-        if self.is_final:
-            raw["final"] = True
-        return json.dumps({**raw, "tried": True} if self.tried else raw)
+        tries = self.tries.write() if self.tries else None
+        optional = only_set(tries=tries, final=self.is_final, tried=self.tried)
+        return json.dumps({"by": self.by, "at": self.at, "why": self.why, **optional})
 
     @classmethod
     def read(cls, text: str) -> Quarantine:
@@ -317,30 +307,29 @@ class BlockedRollout:
     def write(self) -> str:
         """Serialise this record for a version's label ``blocked.<service id>``."""
         raw = {"reason": self.reason, "why": self.why, "at": self.at, "tries": self.tries}
-        raw |= {"seen": self.fingerprint} if self.fingerprint else {}
-        flags = {"back": self.is_rollback, "again": self.again, "short_run": self.short_run}
-        return json.dumps({**raw, **{key: True for key, value in flags.items() if value}})
+        optional = only_set(
+            seen=self.fingerprint, back=self.is_rollback, again=self.again, short_run=self.short_run
+        )
+        return json.dumps(raw | optional)
 
     @classmethod
-    def read(cls, text: str) -> BlockedRollout | None:
+    @none_if_damaged
+    def read(cls, text: str) -> BlockedRollout:
         """Parse a version's label ``blocked.<service id>``; return None if it is damaged.
 
         A rollout with a damaged label is therefore retried.
         """
-        try:
-            raw = json.loads(text)
-            return cls(
-                reason=Reason(raw["reason"]),
-                why=mask_engine_text(str(raw["why"])),  # as in ``Quarantine.read``
-                at=str(raw["at"]),
-                tries=int(raw.get("tries", 1)),
-                fingerprint=str(raw.get("seen", "")),
-                is_rollback=bool(raw.get("back")),
-                again=bool(raw.get("again")),
-                short_run=bool(raw.get("short_run")),
-            )
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        return cls(
+            reason=Reason(raw["reason"]),
+            why=mask_engine_text(str(raw["why"])),  # as in ``Quarantine.read``
+            at=str(raw["at"]),
+            tries=int(raw.get("tries", 1)),
+            fingerprint=str(raw.get("seen", "")),
+            is_rollback=bool(raw.get("back")),
+            again=bool(raw.get("again")),
+            short_run=bool(raw.get("short_run")),
+        )
 
 
 def labels_with_engine_errors_masked(labels: Mapping[str, str]) -> dict[str, str]:
@@ -390,17 +379,15 @@ class StaleDeploy:
         return json.dumps({key: value for key, value in asdict(self).items() if value is not False})
 
     @classmethod
-    def read(cls, text: str) -> StaleDeploy | None:
+    @none_if_damaged
+    def read(cls, text: str) -> StaleDeploy:
         """Parse a version's label ``deploy.<service id>``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            return cls(
-                named=str(raw["named"]),
-                started=float(raw["started"]),
-                at=str(raw["at"]),
-                rolled_back=bool(raw.get("rolled_back")),
-                repeats=bool(raw.get("repeats")),
-                aliased=bool(raw.get("aliased")),
-            )
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        return cls(
+            named=str(raw["named"]),
+            started=float(raw["started"]),
+            at=str(raw["at"]),
+            rolled_back=bool(raw.get("rolled_back")),
+            repeats=bool(raw.get("repeats")),
+            aliased=bool(raw.get("aliased")),
+        )

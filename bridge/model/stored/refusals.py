@@ -9,10 +9,9 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_stored_text
-from bridge.model.versions.labels import read_source, source_label
+from bridge.model.versions.labels import none_if_damaged, only_set, read_source, source_label
 from bridge.model.versions.source import Identity
 
 
@@ -49,15 +48,13 @@ class ContentVerdict:
         )
 
     @classmethod
-    def read(cls, text: str) -> ContentVerdict | None:
+    @none_if_damaged
+    def read(cls, text: str) -> ContentVerdict:
         """Parse the state config's label ``refused.<secret>``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            source = read_source(raw["source"])
-            identity = Identity(source, raw["path_created"], int(raw["version"]), raw["created"])
-            return cls(identity, raw["shape"], Reason(raw["reason"]), raw["message"])
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        source = read_source(raw["source"])
+        identity = Identity(source, raw["path_created"], int(raw["version"]), raw["created"])
+        return cls(identity, raw["shape"], Reason(raw["reason"]), raw["message"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,20 +85,15 @@ class RefusedWrite:
 
     def write(self) -> str:
         """Serialise the refusal for the state config's label ``trouble.<secret>``."""
-        raw: dict[str, object] = {"reason": self.reason, "message": self.message, "at": self.at}
-        if self.services:
-            raw["services"] = self.services
-        if self.step:
-            raw["step"] = self.step
-        return json.dumps(raw, ensure_ascii=False)
+        raw = {"reason": self.reason, "message": self.message, "at": self.at}
+        optional = only_set(services=self.services, step=self.step)
+        return json.dumps(raw | optional, ensure_ascii=False)
 
     @classmethod
-    def read(cls, text: str) -> RefusedWrite | None:
+    @none_if_damaged
+    def read(cls, text: str) -> RefusedWrite:
         """Parse the state config's label ``trouble.<secret>``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            services = tuple(str(name) for name in raw.get("services", ()))
-            message, at = str(raw["message"]), str(raw["at"])
-            return cls(Reason(raw["reason"]), message, at, services, step=str(raw.get("step", "")))
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        services = tuple(str(name) for name in raw.get("services", ()))
+        message, at = str(raw["message"]), str(raw["at"])
+        return cls(Reason(raw["reason"]), message, at, services, step=str(raw.get("step", "")))

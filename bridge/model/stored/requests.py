@@ -18,6 +18,8 @@ from bridge.model.versions.labels import (
     OPERATOR_REQUEST,
     PREFIX,
     REQUESTED,
+    none_if_damaged,
+    only_set,
     read_labels_with_prefix,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity
@@ -134,45 +136,51 @@ class OperatorRequest:
         raw: dict[str, object] = {"do": self.do, "at": self.at, "why": self.why, "to": self.to}
         if self.refused_with is not None:
             raw["refused_with"] = self.refused_with
-        optional = {"refused": self.refused, "at_once": self.at_once, "first": self.first}
-        optional |= {"secret": self.secret, "shape": self.shape, "by": self.by}
-        optional |= {"deletion": self.deletion, "written_until": self.written_until}
-        optional |= {"newest_known": self.newest_known, "target_if_newer": self.target_if_newer}
-        optional |= {"together": self.together}
-        optional |= {"adopts": [adopted.write() for adopted in self.adopts]}
-        optional |= {"then": [request.write() for request in self.then]}
-        return json.dumps({**raw, **{key: value for key, value in optional.items() if value}})
+        optional = only_set(
+            refused=self.refused,
+            at_once=self.at_once,
+            first=self.first,
+            secret=self.secret,
+            shape=self.shape,
+            by=self.by,
+            deletion=self.deletion,
+            written_until=self.written_until,
+            newest_known=self.newest_known,
+            target_if_newer=self.target_if_newer,
+            together=self.together,
+            adopts=[adopted.write() for adopted in self.adopts],
+            then=[request.write() for request in self.then],
+        )
+        return json.dumps(raw | optional)
 
     @classmethod
-    def read(cls, text: str) -> OperatorRequest | None:
+    @none_if_damaged
+    def read(cls, text: str) -> OperatorRequest:
         """Parse a request that is stored in a label; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            to = raw.get("to")
-            refused_with = raw.get("refused_with")
-            return cls(
-                do=RequestCommand(raw["do"]),
-                at=str(raw["at"]),
-                why=_read_operator_reason(raw),
-                to=None if to is None else int(to),
-                refused=str(raw.get("refused", "")),
-                at_once=bool(raw.get("at_once")),
-                first=bool(raw.get("first")),
-                secret=str(raw.get("secret", "")),
-                deletion=str(raw.get("deletion", "")),
-                shape=str(raw.get("shape", "")),
-                by=str(raw.get("by", "")),
-                adopts=tuple(map(AdoptionMatch.read, raw.get("adopts", ()))),
-                then=tuple(request for text in raw.get("then", ()) if (request := cls.read(text))),
-                refused_with=None if refused_with is None else tuple(map(str, refused_with)),
-                written_until=str(raw.get("written_until", "")) or None,
-                newest_known=str(raw.get("newest_known", "")) or None,
-                target_if_newer=str(raw.get("target_if_newer", "")) or None,
-                together=tuple(map(str, raw.get("together", ()))),
-                read_from=text,
-            )
-        except (ValueError, KeyError, TypeError, AttributeError):
-            return None
+        raw = json.loads(text)
+        to = raw.get("to")
+        refused_with = raw.get("refused_with")
+        return cls(
+            do=RequestCommand(raw["do"]),
+            at=str(raw["at"]),
+            why=_read_operator_reason(raw),
+            to=None if to is None else int(to),
+            refused=str(raw.get("refused", "")),
+            at_once=bool(raw.get("at_once")),
+            first=bool(raw.get("first")),
+            secret=str(raw.get("secret", "")),
+            deletion=str(raw.get("deletion", "")),
+            shape=str(raw.get("shape", "")),
+            by=str(raw.get("by", "")),
+            adopts=tuple(map(AdoptionMatch.read, raw.get("adopts", ()))),
+            then=tuple(request for text in raw.get("then", ()) if (request := cls.read(text))),
+            refused_with=None if refused_with is None else tuple(map(str, refused_with)),
+            written_until=str(raw.get("written_until", "")) or None,
+            newest_known=str(raw.get("newest_known", "")) or None,
+            target_if_newer=str(raw.get("target_if_newer", "")) or None,
+            together=tuple(map(str, raw.get("together", ()))),
+            read_from=text,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +204,7 @@ class Pause:
 
     def write(self) -> str:
         """Serialise the pause for a label of the state config."""
-        return json.dumps({"at": self.at, "why": self.why} | _requester_json_field(self.by))
+        return json.dumps({"at": self.at, "why": self.why} | only_set(by=self.by))
 
     @classmethod
     def read(cls, text: str) -> Pause:
@@ -243,30 +251,31 @@ class Approval:
     def write(self) -> str:
         """Serialise the approval for a label of the state config."""
         raw = {"version": self.version, "created": self.created, "at": self.at, "why": self.why}
-        flags = {"all_waves": self.all_waves, "outside_windows": self.outside_windows}
-        flags |= {"damaged": self.damaged, "restarts": self.restarts}
-        return json.dumps(
-            raw | _requester_json_field(self.by) | {k: True for k, on in flags.items() if on}
+        optional = only_set(
+            by=self.by,
+            all_waves=self.all_waves,
+            outside_windows=self.outside_windows,
+            damaged=self.damaged,
+            restarts=self.restarts,
         )
+        return json.dumps(raw | optional)
 
     @classmethod
-    def read(cls, text: str) -> Approval | None:
+    @none_if_damaged
+    def read(cls, text: str) -> Approval:
         """Parse an approval from its label; None if it is damaged, which approves nothing."""
-        try:
-            raw = json.loads(text)
-            return cls(
-                version=int(raw["version"]),
-                created=str(raw["created"]),
-                at=str(raw["at"]),
-                why=str(raw["why"]),
-                by=str(raw.get("by", "")),
-                all_waves=bool(raw.get("all_waves")),
-                outside_windows=bool(raw.get("outside_windows")),
-                damaged=bool(raw.get("damaged")),
-                restarts=bool(raw.get("restarts")),
-            )
-        except (ValueError, KeyError, TypeError):
-            return None
+        raw = json.loads(text)
+        return cls(
+            version=int(raw["version"]),
+            created=str(raw["created"]),
+            at=str(raw["at"]),
+            why=str(raw["why"]),
+            by=str(raw.get("by", "")),
+            all_waves=bool(raw.get("all_waves")),
+            outside_windows=bool(raw.get("outside_windows")),
+            damaged=bool(raw.get("damaged")),
+            restarts=bool(raw.get("restarts")),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,17 +294,14 @@ class FileFieldsRequest:
 
     def write(self) -> str:
         """Serialise the request for a label of the state config."""
-        refused = {"refused": self.refused} if self.refused else {}
-        return json.dumps({"at": self.at} | refused | _requester_json_field(self.by))
+        return json.dumps({"at": self.at} | only_set(refused=self.refused, by=self.by))
 
     @classmethod
-    def read(cls, text: str) -> FileFieldsRequest | None:
+    @none_if_damaged
+    def read(cls, text: str) -> FileFieldsRequest:
         """Parse the request from a label of the state config; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            return cls(str(raw["at"]), str(raw.get("refused", "")), str(raw.get("by", "")))
-        except (ValueError, KeyError, TypeError, AttributeError):
-            return None
+        raw = json.loads(text)
+        return cls(str(raw["at"]), str(raw.get("refused", "")), str(raw.get("by", "")))
 
 
 def requested_by_label(request: OperatorRequest | None, do: RequestCommand) -> dict[str, str]:
@@ -312,10 +318,6 @@ def _read_operator_reason(raw: Mapping[str, object]) -> str:
     Earlier releases stored invalid UTF-8, which the status page cannot encode.
     """
     return str(raw.get("why", "")).encode(errors="replace").decode()
-
-
-def _requester_json_field(name: str) -> dict[str, str]:
-    return {"by": name} if name else {}
 
 
 def pause_label(name: str = "") -> str:
@@ -386,18 +388,15 @@ class RotationRequest:
     def label(self) -> dict[str, str]:
         """The label that records this request on the Docker secret of the new credential."""
         raw = {"path": self.path, "version": self.version, "created": self.created}
-        by = {"by": dict(self.by)} if self.by else {}
-        return {REQUESTED: json.dumps({**raw, **by}, ensure_ascii=False)}
+        return {REQUESTED: json.dumps(raw | only_set(by=dict(self.by)), ensure_ascii=False)}
 
     @classmethod
-    def read(cls, text: str) -> RotationRequest | None:
+    @none_if_damaged
+    def read(cls, text: str) -> RotationRequest:
         """Parse a generation's label ``requested``; return None if it is empty or damaged."""
-        try:
-            raw = json.loads(text)
-            by = tuple((str(key), str(value)) for key, value in raw.get("by", {}).items())
-            return cls(str(raw["path"]), int(raw["version"]), str(raw["created"]), by)
-        except (ValueError, KeyError, TypeError, AttributeError):
-            return None
+        raw = json.loads(text)
+        by = tuple((str(key), str(value)) for key, value in raw.get("by", {}).items())
+        return cls(str(raw["path"]), int(raw["version"]), str(raw["created"]), by)
 
 
 @dataclass(frozen=True, slots=True)
@@ -429,10 +428,10 @@ class AdoptionMatch:
 
     def write(self) -> list[str | int]:
         """Return the JSON form."""
+        raw: list[str | int] = [self.secret_id, self.version, self.created]
         if self.alike:
-            return [self.secret_id, self.version, self.created, self.same, self.alike]
-        same = [self.same] if self.same else []
-        return [self.secret_id, self.version, self.created, *same]
+            return [*raw, self.same, self.alike]
+        return [*raw, self.same] if self.same else raw
 
     @classmethod
     def read(cls, raw: Sequence[Any]) -> AdoptionMatch:

@@ -1,4 +1,21 @@
-"""Finds the versions of a secret that have the same bytes, or the same value in a field."""
+"""Compare the versions of a secret by their labels: which values are the same, and which are gone?
+
+A write to Vault need not change a secret's value. Say that the path has the fields `password` and
+`host`. Version 2 changes only `host`, and version 3 changes `password`. After version 2 there is
+nothing to revoke. After version 3 the old password may be revoked, once no task has it.
+
+Docker never returns a secret's value, and the bridge stores no hash of it. So it compares a new
+version with the earlier ones once, when it creates the Docker secret, and notes the result in
+labels such as ``same``, ``unchanged`` and ``fields``. This module answers three questions from
+them:
+
+- ``version_ids_with_same_bytes``: which older versions give a task exactly the same files? A
+  rollback to one of them would change nothing.
+- ``version_ids_with_same_value``: which older versions hold only values that are still current?
+  Nobody may be told to revoke those.
+- ``replaced_fields``: which fields of an older version has the newest one replaced? `wait` names
+  them, so that their owner knows what to revoke.
+"""
 
 from __future__ import annotations
 

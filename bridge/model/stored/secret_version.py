@@ -6,11 +6,11 @@ quarantined, and which rollouts have started. No hash of the value is stored.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from types import MappingProxyType
-from typing import Any
+from typing import Any, TypeVar
 from weakref import WeakValueDictionary
 
 from bridge.model.content.public_keys import KeysByFile, read_keys
@@ -115,7 +115,8 @@ class SecretVersion:
         rollback: The operator's rollback to this version, if that also sets aside Vault versions
             that were not mirrored yet.
         revocation_request: The operator's request to revoke its credential at once, if any.
-        failed: The field keeps its released name; read ``failure_cleared_at`` instead.
+        failure_cleared_at: When an operator cleared or replaced a failure's quarantine, RFC 3339;
+            otherwise empty.
         file: The entry of the secret's ``files`` that this Docker secret holds; empty without
             ``files``.
         parts: The Docker secrets of its other files, by file.
@@ -169,7 +170,7 @@ class SecretVersion:
     requested: RotationRequest | None = None
     revocation_request: OperatorRequest | None = None
     rollback: OperatorRequest | None = None
-    failed: str = ""
+    failure_cleared_at: str = ""
     file: str = ""
     parts: Mapping[str, StoredFile] = field(default_factory=dict)
     unchanged: frozenset[str] = frozenset()
@@ -200,9 +201,16 @@ class SecretVersion:
         object.__setattr__(self, "name", name)
         object.__setattr__(self, "order", (*self.identity.order, self.remade))
         object.__setattr__(self, "rotation", rotation)
-        object.__setattr__(
-            self, "events", tuple((self.id, date) for date in self._timer_start_times())
-        )
+        texts = [
+            self.identity.created,
+            self.good,
+            *(quarantine.at for quarantine in self.quarantines.values()),
+        ]
+        texts += [block.at for block in self.blocks.values()]
+        if self.leased:
+            texts += [self.leased.retiring, *self.leased.vanished]
+        timer_starts = frozenset((self.created, *(parse_seconds(text) for text in texts if text)))
+        object.__setattr__(self, "events", tuple((self.id, date) for date in timer_starts))
 
     @property
     def files(self) -> dict[str, StoredFile]:
@@ -410,11 +418,6 @@ class SecretVersion:
         return "" if is_withheld else self.good
 
     @property
-    def failure_cleared_at(self) -> str:
-        """When an operator cleared or replaced a failure's quarantine, RFC 3339; else empty."""
-        return self.failed
-
-    @property
     def has_failed(self) -> bool:
         """Whether a service failed on the version, and it has not become good since.
 
@@ -424,17 +427,6 @@ class SecretVersion:
         if self.failure_cleared_at and not self.good:
             return True
         return bool(self.quarantine_messages(*FAILURE_CAUSES))
-
-    def _timer_start_times(self) -> frozenset[float]:
-        texts = [
-            self.identity.created,
-            self.good,
-            *(quarantine.at for quarantine in self.quarantines.values()),
-        ]
-        texts += [block.at for block in self.blocks.values()]
-        if self.leased:
-            texts += [self.leased.retiring, *self.leased.vanished]
-        return frozenset((self.created, *(parse_seconds(text) for text in texts if text)))
 
     @property
     def managed_since(self) -> float:
@@ -474,11 +466,6 @@ class SecretVersion:
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
-    def has_untried_quarantine_for(self, service_id: str) -> bool:
-        """Return whether the version is quarantined for a service, and no new try has begun."""
-        quarantine = self.quarantine_for(service_id)
-        return quarantine is not None and not quarantine.tried
-
     def awaits_retry_for_verdict(self, service_id: str) -> bool:
         """Return whether the version is to be tried again on a service, to find what is to blame.
 
@@ -515,14 +502,6 @@ class SecretVersion:
     def is_rolling_to(self, service_id: str) -> bool:
         """Return whether the version's rollout to a service is open."""
         return self.open_rollout_record(service_id) is not None
-
-    def do_deploys_keep_replacing_tasks(self, service_id: str) -> bool:
-        """Return whether repeated deploys replace a service's new tasks before any of them is up.
-
-        Only an open rollout of this version counts.
-        """
-        record = self.open_rollout_record(service_id)
-        return record is not None and record.starts_in_vain
 
     def finished_rollout_to(self, service_id: str) -> bool:
         """Return whether the rollout to a service has finished, even if no task ran the version."""
@@ -750,6 +729,7 @@ _CACHE: WeakValueDictionary[str, SecretVersion] = WeakValueDictionary()
 An entry disappears with the last view that refers to it.
 """
 
+_T = TypeVar("_T")
 _EMPTY_MAP: Mapping[str, Any] = MappingProxyType({})
 _EMPTY_SET: frozenset[str] = frozenset()
 """Shared by all versions without quarantines or records, which is most of them."""
@@ -775,12 +755,8 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
-def _read_stale_deploys(labels: Mapping[str, str]) -> Mapping[str, StaleDeploy]:
-    return read_labels_with_prefix(labels, DEPLOY, StaleDeploy.read) or _EMPTY_MAP
-
-
-def _read_operator_request(labels: Mapping[str, str], label: str) -> OperatorRequest | None:
-    return OperatorRequest.read(labels[label]) if label in labels else None
+def _read_label(labels: Mapping[str, str], name: str, read: Callable[[str], _T]) -> _T | None:
+    return read(labels[name]) if name in labels else None
 
 
 def _read_version(secret: DockerSecret) -> SecretVersion | None:
@@ -800,15 +776,13 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         secret=origin.secret,
         identity=origin.identity,
         good=labels.get(GOOD, ""),
-        unconfirmed=UnconfirmedServices.read(labels[UNCONFIRMED])
-        if UNCONFIRMED in labels
-        else None,
+        unconfirmed=_read_label(labels, UNCONFIRMED, UnconfirmedServices.read),
         unused=labels.get(UNUSED, ""),
         retired=labels.get(RETIRED, ""),
         deletion=_parse_deletion_state(labels.get(DELETION, ""), damaged=Deletion.DELETED),
         allowed=_parse_deletion_state(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME_BYTES, ""),
-        since=ContentOrigin.read(labels.get(CONTENT_ORIGIN, "")),
+        since=_read_label(labels, CONTENT_ORIGIN, ContentOrigin.read),
         replaces=read_replaced_versions(labels.get(REPLACES, "")),
         quarantines=quarantines_in(marks) or _EMPTY_MAP,
         records=read_labels_with_prefix(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
@@ -817,21 +791,21 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         remade=int(remade) if remade.isdecimal() else 0,
         adopted=labels.get(ADOPTED, ""),
         blocks=read_labels_with_prefix(marks, BLOCKED, BlockedRollout.read) or _EMPTY_MAP,
-        deploys=_read_stale_deploys(marks),
+        deploys=read_labels_with_prefix(marks, DEPLOY, StaleDeploy.read) or _EMPTY_MAP,
         about=service_ids,
-        operator_request=_read_operator_request(labels, OPERATOR_REQUEST),
-        requested=RotationRequest.read(labels[REQUESTED]) if REQUESTED in labels else None,
-        rollback=_read_operator_request(labels, ROLLBACK),
-        revocation_request=_read_operator_request(labels, REVOCATION_REQUESTED),
-        failed=labels.get(FAILED, ""),
+        operator_request=_read_label(labels, OPERATOR_REQUEST, OperatorRequest.read),
+        requested=_read_label(labels, REQUESTED, RotationRequest.read),
+        rollback=_read_label(labels, ROLLBACK, OperatorRequest.read),
+        revocation_request=_read_label(labels, REVOCATION_REQUESTED, OperatorRequest.read),
+        failure_cleared_at=labels.get(FAILED, ""),
         file=labels.get(FILE, ""),
         parts=read_extra_files(labels) if FILE in labels else _EMPTY_MAP,
         alike=frozenset(labels[SAME_BUT_FOR_NEWLINE].split(","))
         if SAME_BUT_FOR_NEWLINE in labels
         else _EMPTY_SET,
         unchanged=frozenset(labels[UNCHANGED].split(",")) if UNCHANGED in labels else _EMPTY_SET,
-        dated=ContentDates.read(labels[CONTENT]) if CONTENT in labels else None,
-        fields=FieldRecord.read(labels.get(FIELDS, "")),
+        dated=_read_label(labels, CONTENT, ContentDates.read),
+        fields=_read_label(labels, FIELDS, FieldRecord.read),
         keys=read_keys(labels.get(KEYS, "")),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,

@@ -13,7 +13,7 @@ from typing import Any
 
 from bridge.model.text.statements import Dialect
 from bridge.model.versions.documents import Document, RoleDocument, Unreadable
-from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.labels import PREFIX, none_if_damaged
 
 USER_LOCATION = f"{PREFIX}user_place"
 USER_LEFT = f"{PREFIX}user_left"
@@ -55,23 +55,21 @@ class UserLocation:
         return json.dumps({key: value for key, value in items if value not in (None, False)})
 
     @classmethod
+    @none_if_damaged
     def read(cls, text: str) -> UserLocation | None:
         """Parse the connection and databases from a label; None if it is empty or damaged."""
         if not text:
-            return None
-        try:
-            stored = json.loads(text)
-            sessions = stored.get("keeps_sessions_on")
-            return cls(
-                stored["connection"],
-                stored.get("created_in"),
-                stored.get("dropped_in"),
-                may_keep_users=bool(stored.get("may_keep_users")),
-                keeps_users=bool(stored.get("keeps_users")),
-                keeps_sessions_on=Dialect(sessions) if sessions else None,
-            )
-        except (AttributeError, KeyError, TypeError, ValueError):
-            return None
+            return None  # as for most leases
+        stored = json.loads(text)
+        sessions = stored.get("keeps_sessions_on")
+        return cls(
+            stored["connection"],
+            stored.get("created_in"),
+            stored.get("dropped_in"),
+            may_keep_users=bool(stored.get("may_keep_users")),
+            keeps_users=bool(stored.get("keeps_users")),
+            keeps_sessions_on=Dialect(sessions) if sessions else None,
+        )
 
 
 def user_location_label(role: Document | Unreadable | None) -> dict[str, str]:
@@ -109,10 +107,8 @@ def unconfirmed_users_label(users: Iterable[UnconfirmedUser]) -> dict[str, str]:
 
 def read_unconfirmed_users(labels: Mapping[str, str]) -> tuple[UnconfirmedUser, ...]:
     """Return the users in that label; none if it is missing or damaged."""
-    if UNCONFIRMED_USERS not in labels:
-        return ()
     try:
-        users = json.loads(labels[UNCONFIRMED_USERS])
+        users = json.loads(labels.get(UNCONFIRMED_USERS, "[]"))
         return tuple(map(_read_unconfirmed_user, users)) if isinstance(users, list) else ()
     except (KeyError, TypeError, ValueError):
         return ()

@@ -11,9 +11,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.documents import KvDocument, KvVersion
-from bridge.model.versions.labels import PREFIX, read_source, source_label
+from bridge.model.versions.labels import PREFIX, none_if_damaged, read_source, source_label
 from bridge.model.versions.source import Source
 
 READ = f"{PREFIX}read."
@@ -67,20 +66,18 @@ class VaultRead:
         return json.dumps(raw)
 
     @classmethod
-    def read(cls, text: str) -> VaultRead | None:
+    @none_if_damaged
+    def read(cls, text: str) -> VaultRead:
         """Parse the state config's label ``read.<id>``; return None if it is damaged."""
-        try:
-            raw = json.loads(text)
-            answer = None
-            if "paths" in raw:
-                paths = raw["paths"].items()
-                documents = {read_source(path): _read_document(each) for path, each in paths}
-                is_unchanged = raw.get("unchanged") is True
-                answer = VaultReadAnswer(documents, raw["error"], float(raw["began"]), is_unchanged)
-            secrets = tuple(map(str, raw["secrets"]))
-            return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
-        except PARSE_ERRORS:
-            return None
+        raw = json.loads(text)
+        answer = None
+        if "paths" in raw:
+            paths = raw["paths"].items()
+            documents = {read_source(path): _read_document(each) for path, each in paths}
+            is_unchanged = raw.get("unchanged") is True
+            answer = VaultReadAnswer(documents, raw["error"], float(raw["began"]), is_unchanged)
+        secrets = tuple(map(str, raw["secrets"]))
+        return cls(secrets=secrets, at=str(raw["at"]), answer=answer, read_from=text)
 
 
 def _write_document(document: KvDocument) -> list[object]:

@@ -87,11 +87,19 @@ class RequestLog:
 
     def with_answer(self, answer: RequestAnswer, path_created: str) -> RequestLog:
         """Return a copy of the log with this answer added, and old answers dropped."""
+        answers = (*self.answers, answer)
+        older, latest = answers[:-KEPT_ANSWERS], answers[-KEPT_ANSWERS:]
+        since = parse_seconds(answer.at) - OLD_ANSWER_SECONDS
+        undone = [
+            a for a in older if a.result != RequestResult.DONE and parse_seconds(a.at) > since
+        ]
+        # Prefer the answers for dropped requests: nothing else shows that they were ever written.
+        kept = sorted(undone, key=lambda a: a.is_for_dropped_versions)[-MAX_OLD_FAILED_ANSWERS:]
         return replace(
             self,
             after=max(self.after, answer.created or self.after, key=parse_nanoseconds),
             path_created=path_created,
-            answers=_answers_to_keep((*self.answers, answer)),
+            answers=(*(old for old in undone if old in kept), *latest),
             problem="",
         )
 
@@ -123,17 +131,6 @@ class RequestLog:
             )
         except PARSE_ERRORS:
             return cls(read_from=text)
-
-
-def _answers_to_keep(answers: tuple[RequestAnswer, ...]) -> tuple[RequestAnswer, ...]:
-    older, latest = answers[:-KEPT_ANSWERS], answers[-KEPT_ANSWERS:]
-    since = parse_seconds(latest[-1].at) - OLD_ANSWER_SECONDS
-    undone = [a for a in older if a.result != RequestResult.DONE and parse_seconds(a.at) > since]
-    # Prefer the answers for dropped requests: nothing else shows that they were ever written.
-    kept = sorted(undone, key=lambda answer: answer.is_for_dropped_versions)[
-        -MAX_OLD_FAILED_ANSWERS:
-    ]
-    return (*(answer for answer in undone if answer in kept), *latest)
 
 
 def _read_answer(raw: dict[str, object]) -> RequestAnswer:

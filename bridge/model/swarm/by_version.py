@@ -82,15 +82,11 @@ def _restorable_references(view: SwarmView) -> Iterator[Mapping[str, Any]]:
     """
     for version in view.versions:
         for record in version.records.values():
-            if not record.done or (
-                record.before and not _is_this_or_newer_version_good(version, view)
-            ):
-                yield from record.before
-
-
-def _is_this_or_newer_version_good(version: SecretVersion, view: SwarmView) -> bool:
-    own = view.versions_of(version.instance, version.secret)
-    return any(other.is_rollout_complete and version.order <= other.order for other in own)
+            if record.done and record.before:
+                own = view.versions_of(version.instance, version.secret)
+                if any(v.is_rollout_complete and version.order <= v.order for v in own):
+                    continue
+            yield from record.before
 
 
 class _VersionResolver:

@@ -166,7 +166,7 @@ def _has_rollout_only_repeated_an_exit(history: TaskHistory, swarm: SwarmView) -
 
 def _is_rolled_back_from_failure(service: Service, swarm: SwarmView) -> bool:
     """Return whether a service has left a version that failed, and has not stayed up since."""
-    for in_spec in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
+    for in_spec in swarm.versions_among(service.secret_ids):
         for version in swarm.versions_of(in_spec.instance, in_spec.secret):
             if version.order <= in_spec.order:
                 break  # the newest come first
@@ -210,7 +210,7 @@ def _are_exits_normal_behaviour(service: Service, swarm: SwarmView, is_leaving: 
     - The service was a server at its latest rollout. This case is ignored if the next rollout is
       about to begin (``is_leaving``).
     """
-    for version in filter(None, map(swarm.version_by_id.get, service.secret_ids)):
+    for version in swarm.versions_among(service.secret_ids):
         if version.is_quarantined_for(service.id) or version.is_rolling_forward_to(service.id):
             return False
     record = swarm.latest_rollout_record(service)
@@ -226,7 +226,7 @@ def _was_kind_unknown(service: Service, swarm: SwarmView) -> bool:
     record = swarm.latest_rollout_record(service)
     if record and record.run and not record.is_done_and_cannot_reopen:
         return True  # it was of unknown kind when this rollout began
-    in_spec = filter(None, map(swarm.version_by_id.get, service.secret_ids))
+    in_spec = swarm.versions_among(service.secret_ids)
     return any(has_yet_to_confirm_version(service, version, swarm) for version in in_spec)
 
 

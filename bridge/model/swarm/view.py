@@ -290,6 +290,10 @@ class SwarmView:
             return False
         return any(label.startswith(PREFIX) for label in secret.labels)
 
+    def versions_among(self, secret_ids: Iterable[str]) -> Iterator[SecretVersion]:
+        """Return the versions with these ids; the ids of other Docker secrets are skipped."""
+        return filter(None, map(self.version_by_id.get, secret_ids))
+
     def may_be_adopted(self, secret_id: str, instance: str) -> bool:
         """Return whether a Docker secret could be adopted as a version of this instance.
 
@@ -468,7 +472,7 @@ class SwarmView:
 
     def _find_latest_rollout_record(self, service: Service) -> RollRecord | None:
         records = []
-        for in_spec in filter(None, map(self.version_by_id.get, service.secret_ids)):
+        for in_spec in self.versions_among(service.secret_ids):
             for version in self.versions_of(in_spec.instance, in_spec.secret):
                 record = version.records.get(service.id)
                 if record and not record.skipped:
@@ -638,8 +642,7 @@ class SwarmView:
         A generation is left out if its Docker secrets were removed, since no task can start on it.
         """
         ids = self.baseline_ids.union(*(service.rollback_secret_ids for service in self.services))
-        versions = filter(None, map(self.version_by_id.get, ids))
-        return ids - {version.id for version in versions if version.leased and version.is_gone}
+        return ids - {v.id for v in self.versions_among(ids) if v.leased and v.is_gone}
 
     @cached_property
     def identities_in_use(self) -> frozenset[Identity]:
@@ -717,15 +720,12 @@ class SwarmView:
         - A service keeps it in place of a later version with equal content.
         """
         previous = (service.previous for service in self.services if service.previous)
-        recorded = self.baseline_ids.union(*self._baselines_of_taskless_rollouts())
-        return self.used_secret_ids.union(recorded, self.standing_in, *previous)
-
-    def _baselines_of_taskless_rollouts(self) -> Iterator[frozenset[str]]:
+        recorded = set(self.baseline_ids)
         for version in self.versions:
             for service in self.services_by_secret.get(version.id, ()) if version.records else ():
-                record = version.record_if_no_task_ran_and_not_good(service.id)
-                if record:
-                    yield record.baseline_ids
+                if record := version.record_if_no_task_ran_and_not_good(service.id):
+                    recorded |= record.baseline_ids
+        return self.used_secret_ids.union(recorded, self.standing_in, *previous)
 
     def is_used_only_at_zero_tasks(self, secret_id: str) -> bool:
         """Return whether a Docker secret is used by services, and all of them have 0 replicas.

@@ -10,7 +10,8 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from functools import wraps
+from typing import ParamSpec, TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.source import Identity, Source, source_from_label
@@ -97,6 +98,7 @@ The bridge changes it to restart an update that hangs on a dead node. It also ch
 a previous spec that names an alias, before that alias is switched.
 """
 
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
@@ -118,6 +120,24 @@ def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
             f"its labels are of layout {layout[:9]}, written by a newer bridge, and this one knows"
             f" {NEWEST_KNOWN_LAYOUT}: update it"
         )
+
+
+def none_if_damaged(read: Callable[_P, _T]) -> Callable[_P, _T | None]:
+    """Make a parser return None for a damaged label, instead of raising an error."""
+
+    @wraps(read)
+    def read_or_none(*args: _P.args, **kwargs: _P.kwargs) -> _T | None:
+        try:
+            return read(*args, **kwargs)
+        except PARSE_ERRORS:
+            return None
+
+    return read_or_none
+
+
+def only_set(**fields: object) -> dict[str, object]:
+    """Return the optional fields of a label's JSON, without those that are empty, 0 or False."""
+    return {key: value for key, value in fields.items() if value}
 
 
 def read_labels_with_prefix(
@@ -148,8 +168,7 @@ def read_source(text: str) -> Source:
     Raises:
         KeyError, ValueError, TypeError: The label is damaged, or its kind of source is unknown.
     """
-    label: dict[str, Any] = json.loads(text)
-    return source_from_label(label)
+    return source_from_label(json.loads(text))
 
 
 def identity_labels(instance: str, name: str, identity: Identity) -> dict[str, str]:
@@ -174,22 +193,20 @@ class VersionOrigin:
     identity: Identity
 
 
-def origin_of(labels: Mapping[str, str]) -> VersionOrigin | None:
+@none_if_damaged
+def origin_of(labels: Mapping[str, str]) -> VersionOrigin:
     """Parse from a Docker secret's labels which instance, secret and version it holds.
 
     Return None if a label is missing or damaged.
     """
-    try:
-        identity = Identity(
-            read_source(labels.get(SOURCE) or labels[FILES_OF]),
-            labels[f"{PREFIX}path_created"],
-            int(labels[f"{PREFIX}version"]),
-            labels[f"{PREFIX}created"],
-        )
-        _ = identity.order  # raises if a timestamp is malformed
-        return VersionOrigin(labels[f"{PREFIX}instance"], labels[f"{PREFIX}secret"], identity)
-    except PARSE_ERRORS:
-        return None
+    identity = Identity(
+        read_source(labels.get(SOURCE) or labels[FILES_OF]),
+        labels[f"{PREFIX}path_created"],
+        int(labels[f"{PREFIX}version"]),
+        labels[f"{PREFIX}created"],
+    )
+    _ = identity.order  # raises if a timestamp is malformed
+    return VersionOrigin(labels[f"{PREFIX}instance"], labels[f"{PREFIX}secret"], identity)
 
 
 def label_names_by_service(labels: Mapping[str, str]) -> dict[str, frozenset[str]]:
