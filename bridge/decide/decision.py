@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from bridge.model.cycle.actions import Action, Chain
+from bridge.model.cycle.actions import Action, Chain, RollService
 from bridge.model.cycle.conditions import Hold
 
 
@@ -64,6 +64,16 @@ def merge_decisions(decisions: Iterable[Decision]) -> Decision:
         is_credential_retiring=any(decision.is_credential_retiring for decision in decisions),
         wake_by_secret=tuple(pair for decision in decisions for pair in decision.wake_by_secret),
     )
+
+
+def actions_in(chains: Iterable[Chain]) -> list[Action]:
+    """Return the actions of all chains, in order."""
+    return [action for chain in chains for action in chain]
+
+
+def service_updates_in(chains: Iterable[Chain]) -> list[RollService]:
+    """Return the actions of all chains that give a service other versions, in order."""
+    return [action for chain in chains for action in chain if isinstance(action, RollService)]
 
 
 def each_action_in_own_chain(*actions: Action | None) -> tuple[Chain, ...]:
