@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -68,14 +68,10 @@ class Context:
         return sent
 
     @cached_property
-    def unconfigured_versions(self) -> dict[str, list[SecretVersion]]:
+    def unconfigured_versions(self) -> Mapping[str, Sequence[SecretVersion]]:
         """This bridge's versions of secrets that left the configuration, by secret name."""
         configured = {secret.name for secret in self.desired.secrets}
-        by_name: dict[str, list[SecretVersion]] = {}
-        for version in self.own_versions:
-            if version.secret not in configured:
-                by_name.setdefault(version.secret, []).append(version)
-        return by_name
+        return group_by_key((v.secret, v) for v in self.own_versions if v.secret not in configured)
 
     @cached_property
     def alias_names(self) -> frozenset[str]:

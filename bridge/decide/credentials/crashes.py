@@ -21,10 +21,16 @@ from collections.abc import Iterable
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.stage import GenerationStage, generation_of
-from bridge.decide.credentials.usable import may_update_explain_failure
 from bridge.decide.versions.use import recent_failures_on, repeatedly_failing_tasks
+from bridge.model.cycle.rollout import SecretChange
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
+from bridge.model.swarm.service import (
+    RECENT_FAILURE_SECONDS,
+    UPDATE_IN_PROGRESS,
+    Service,
+    Task,
+    UpdateState,
+)
 from bridge.model.swarm.service_kinds import has_no_sign_of_its_kind, kind_unknown_until
 from bridge.model.swarm.view import SwarmView
 
@@ -79,13 +85,9 @@ def _awaits_replacement_of_lost_credential(service: Service, context: Context) -
     for version in swarm.versions_among(service.secret_ids):
         if not version.leased or version.instance != context.instance:
             continue
-        if generation_of(version, context).stage not in (
-            GenerationStage.DOUBTFUL,
-            GenerationStage.VANISHED,
-        ):
-            continue
-        newest = swarm.versions_of(context.instance, version.secret)[0]
-        if not newest.quarantined:
+        stage = generation_of(version, context).stage
+        is_lost = stage in (GenerationStage.DOUBTFUL, GenerationStage.VANISHED)
+        if is_lost and not swarm.versions_of(context.instance, version.secret)[0].quarantined:
             return True
     return False
 
@@ -150,3 +152,31 @@ def is_stalled_by_crashes(
         return False  # some services are still moving, or may be rolled back
     users = swarm.health_of_users(version.id, now)
     return any(health.crashes_after_rollout_or_deploy(version) for health in users)
+
+
+def may_update_explain_failure(service: Service, context: Context) -> bool:
+    """Return whether a service's failing tasks may be due to an update of the service.
+
+    An update may be the cause in three cases:
+
+    - Swarm is running an update.
+    - Swarm has paused an update that was somebody's deploy.
+    - The bridge is rolling out a version that is not yet known to work.
+
+    A rollback to a version that is known to work does not count once Swarm has finished or paused
+    it. If tasks fail on that version too, the rollback never completes, and the update that it
+    undid was evidently not the cause.
+    """
+    if service.update in UPDATE_IN_PROGRESS:
+        return True
+    is_paused = service.update == UpdateState.PAUSED
+    changes = []
+    for version in context.swarm.versions_rolling_to(context.instance, service.id):
+        has_left = version.is_quarantined_for(service.id) and version.id not in service.secret_ids
+        if not has_left and (record := version.open_rollout_record(service.id)):
+            changes.append(SecretChange(version, record))
+    if is_paused and not (
+        changes and all(change.matches_task_template(service) for change in changes)
+    ):
+        return True  # somebody's deploy has failed
+    return not all(change.version.is_proved_for(service.id) for change in changes)

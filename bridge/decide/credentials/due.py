@@ -28,12 +28,9 @@ from bridge.decide.credentials.usable import (
 )
 from bridge.decide.versions.aliases import alias_state_of, needs_new_credential
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.desired import Content
 from bridge.model.configuration.window import Window, next_window_opening
 from bridge.model.content.payload import fields_used
-from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Reason
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -287,24 +284,6 @@ def _is_rotation_unfinished(
     if has_third_user:
         former = [version for version in former if not swarm.is_only_on_down_nodes(version.id)]
     return bool(former)
-
-
-def hold_for_last_working_role(live: Sequence[Generation], swarm: SwarmView) -> Hold | None:
-    """Return a hold if a static pair's next rotation would invalidate the last working password."""
-    newest = live[0].stored
-    kept = credential_kept_for_confirmation([generation.stored for generation in live], swarm)
-    if kept is None or newest.identity.source.invalidation != InvalidatedBy.ROTATION:
-        return None
-    message = (
-        f"a new credential needs the role of {kept.docker_name}, which is the last that worked."
-        f" No task has confirmed {newest.docker_name}"
-    )
-    rotate_now = Shell(("vault-bridge", "rotate", newest.secret, "--now"))
-    steps = (
-        Step("scale its services up, or give them a `kind`, and let a task work"),
-        Step(f"give up the password of {kept.docker_name}", rotate_now),
-    )
-    return Hold(secret=newest.secret, reason=Reason.RETIRING, message=message, steps=steps)
 
 
 SCHEDULE_TOLERANCE = 30.0

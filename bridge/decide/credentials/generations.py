@@ -52,7 +52,7 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import by_order
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED
@@ -76,7 +76,7 @@ class LeaseDecision:
     frozen: bool = False
 
 
-def generations_by_name(context: Context) -> dict[str, list[Generation]]:
+def generations_by_name(context: Context) -> Generations:
     """Return all generations of this instance, by secret name and newest first.
 
     Generations are included even if their role or their secret is no longer configured. If a leased
@@ -85,10 +85,10 @@ def generations_by_name(context: Context) -> dict[str, list[Generation]]:
     """
     leased = {s.name for s in context.desired.secrets if s.leased or s.content.lease}
     versions = [v for v in context.own_versions if v.leased or v.secret in leased]
-    by_name: dict[str, list[Generation]] = {}
-    for version in sorted(versions, key=by_order, reverse=True):
-        by_name.setdefault(version.secret, []).append(generation_of(version, context))
-    return by_name
+    newest_first = sorted(versions, key=by_order, reverse=True)
+    return group_by_key(
+        (version.secret, generation_of(version, context)) for version in newest_first
+    )
 
 
 def configured_source_generations(

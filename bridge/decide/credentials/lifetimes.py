@@ -63,7 +63,13 @@ def lifetime_of(generation: Generation, context: Context) -> Lifetime:
     if context.vault.inferred:
         return Lifetime()  # Vault was not queried, so the times in this view are made up
     if version.identity.source.invalidation == InvalidatedBy.ROTATION:
-        return _password_lifetime(version, context)
+        state = _static_password_state(version, context)
+        if state.is_invalid:
+            return Lifetime(is_invalid=True)
+        life = state.life or context.memory.lives.get(version.id)
+        failure = None if state.life else state.unknown
+        # The clock proves nothing: Vault rotates late while it is sealed, or its database is down.
+        return replace(_lifetime_without_renewal(life, failure, context), is_invalid=False)
     return _lease_lifetime(generation, context)
 
 
@@ -85,18 +91,6 @@ def _lifetime_until(expires_at: float | None, life: Life | None, context: Contex
         length=expires_at - life.started,
         is_invalid=expires_at <= context.now,
     )
-
-
-def _password_lifetime(version: SecretVersion, context: Context) -> Lifetime:
-    state = _static_password_state(version, context)
-    if state.is_invalid:
-        return Lifetime(is_invalid=True)
-    life = state.life or context.memory.lives.get(version.id)
-    failure = None if state.life else state.unknown
-    if life is None:
-        return Lifetime(lookup_failure=failure)
-    # The clock proves nothing: Vault rotates late while it is sealed, or its database is down.
-    return Lifetime(expires_at=life.expires_at, length=life.granted, lookup_failure=failure)
 
 
 def _static_password_state(version: SecretVersion, context: Context) -> CredentialState:

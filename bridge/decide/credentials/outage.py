@@ -36,7 +36,6 @@ from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
 from bridge.model.reporting.outage import CredentialDuringOutage
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
 
@@ -78,19 +77,11 @@ def versions_to_keep_alive(last_read: LastRead, instance: str) -> list[SecretVer
             continue
         if leased.is_retiring_or_invalid or version.id in last_read.retired:
             continue  # retiring is final
-        if version.id in needed_ids or _may_still_be_rolled_out(version, swarm):
+        newer = (v for v in swarm.versions_of(instance, version.secret) if version.order < v.order)
+        is_replaced = any(other.is_proved and not other.quarantined for other in newer)
+        if version.id in needed_ids or not (is_replaced or version.is_quarantined_for_all):
             kept.append(version)
     return kept
-
-
-def _may_still_be_rolled_out(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a rollout or a rollback may yet give a generation to a service."""
-    if version.is_quarantined_for_all:
-        return False
-    for other in swarm.versions_of(version.instance, version.secret):
-        if version.order < other.order and other.is_proved and not other.quarantined:
-            return False
-    return True
 
 
 def plan_renewals_in_swarm_outage(version: SecretVersion, context: Context) -> Decision:

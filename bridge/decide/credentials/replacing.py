@@ -20,7 +20,6 @@ from bridge.decide.credentials import losses
 from bridge.decide.credentials.crashes import crashes_persist_after_reissue, is_stalled_by_crashes
 from bridge.decide.credentials.due import (
     RotationSchedule,
-    hold_for_last_working_role,
     idle_role_rotation_of,
     pending_rotate_on_request,
     rotation_schedule_of,
@@ -37,6 +36,7 @@ from bridge.decide.credentials.stage import (
     why_credential_was_lost,
 )
 from bridge.decide.credentials.usable import (
+    credential_kept_for_confirmation,
     failed_service_ids,
     has_generation_failed,
     invalidity_text,
@@ -50,6 +50,7 @@ from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Command,
+    Shell,
     Step,
 )
 from bridge.model.backoff import backoff_delay
@@ -62,6 +63,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
+from bridge.model.versions.source import InvalidatedBy
 
 MAX_FAILED_GENERATIONS = 3
 """The most generations that may fail in a row while services still have a valid credential."""
@@ -281,7 +283,7 @@ def _decide_due_or_requested_rotation(
     if _is_rotation_forced_by_expiry(due, context.now):
         return Reason.FORCED_BY_EXPIRY, due.why  # this overrides windows and an open rotation
     if wanted and due.open:
-        return hold_for_last_working_role(live, context.swarm) or _unfinished_rotation_hold(
+        return _hold_for_last_working_role(live, context.swarm) or _unfinished_rotation_hold(
             live, context
         )
     if wanted and opening is not None:
@@ -735,3 +737,21 @@ def _why_password_is_needed(versions: Sequence[SecretVersion], swarm: SwarmView)
         if service.update in PAUSED and unfailed_ids & service.rollback_secret_ids:
             return why
     return None
+
+
+def _hold_for_last_working_role(live: Sequence[Generation], swarm: SwarmView) -> Hold | None:
+    """Return a hold if a static pair's next rotation would invalidate the last working password."""
+    newest = live[0].stored
+    kept = credential_kept_for_confirmation([generation.stored for generation in live], swarm)
+    if kept is None or newest.identity.source.invalidation != InvalidatedBy.ROTATION:
+        return None
+    message = (
+        f"a new credential needs the role of {kept.docker_name}, which is the last that worked."
+        f" No task has confirmed {newest.docker_name}"
+    )
+    rotate_now = Shell(("vault-bridge", "rotate", newest.secret, "--now"))
+    steps = (
+        Step("scale its services up, or give them a `kind`, and let a task work"),
+        Step(f"give up the password of {kept.docker_name}", rotate_now),
+    )
+    return Hold(secret=newest.secret, reason=Reason.RETIRING, message=message, steps=steps)

@@ -18,11 +18,9 @@ from bridge.decide.credentials.orphaned_users import (
 from bridge.decide.credentials.stage import Generation, GenerationStage, expires_soon
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, UpdateState
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
 
@@ -163,34 +161,6 @@ def has_generation_failed(version: SecretVersion) -> bool:
     The result is False for a good generation. A failure on that is blamed on the service.
     """
     return not version.is_rollout_complete and bool(failed_service_ids(version))
-
-
-def may_update_explain_failure(service: Service, context: Context) -> bool:
-    """Return whether a service's failing tasks may be due to an update of the service.
-
-    An update may be the cause in three cases:
-
-    - Swarm is running an update.
-    - Swarm has paused an update that was somebody's deploy.
-    - The bridge is rolling out a version that is not yet known to work.
-
-    A rollback to a version that is known to work does not count once Swarm has finished or paused
-    it. If tasks fail on that version too, the rollback never completes, and the update that it
-    undid was evidently not the cause.
-    """
-    if service.update in UPDATE_IN_PROGRESS:
-        return True
-    is_paused = service.update == UpdateState.PAUSED
-    changes = []
-    for version in context.swarm.versions_rolling_to(context.instance, service.id):
-        has_left = version.is_quarantined_for(service.id) and version.id not in service.secret_ids
-        if not has_left and (record := version.open_rollout_record(service.id)):
-            changes.append(SecretChange(version, record))
-    if is_paused and not (
-        changes and all(change.matches_task_template(service) for change in changes)
-    ):
-        return True  # somebody's deploy has failed
-    return not all(change.version.is_proved_for(service.id) for change in changes)
 
 
 def failed_service_ids(version: SecretVersion) -> set[str]:

@@ -244,7 +244,13 @@ class _NameResolver:
             for version in self._versions_of_trees(ids):
                 name, source = version.secret, version.identity.source
                 path = tree.folder.path_of(source)
-                if path is None or self._is_secret_forgotten_or_path_gone(name):
+                by_leader = self.vault.unusable.get(name)
+                is_gone = by_leader is not None and by_leader.reason == Reason.UNMAPPED
+                if (
+                    path is None
+                    or is_gone
+                    or self.swarm.pending_request(RequestCommand.FORGET, name)
+                ):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
                 if path.startswith(unlisted) or any(claim.source == source for claim in claims):
@@ -256,16 +262,6 @@ class _NameResolver:
             is_ours = version.instance == self.configured.instance
             if is_ours and version.secret.lower() not in self.entries:
                 yield version
-
-    def _is_secret_forgotten_or_path_gone(self, name: str) -> bool:
-        """Return whether an operator ran `forget` for a secret, or its KV path is gone.
-
-        The path counts as gone if the leader has reported that.
-        """
-        by_leader = self.vault.unusable.get(name)
-        if by_leader and by_leader.reason == Reason.UNMAPPED:
-            return True
-        return self.swarm.pending_request(RequestCommand.FORGET, name) is not None
 
     def _folders_with_unknown_paths(self, tree: Tree) -> tuple[str, ...]:
         """Return the folders of a tree whose paths are not fully known; "" is the whole tree.

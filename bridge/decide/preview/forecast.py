@@ -278,7 +278,11 @@ def _changes_to_show(
             rollouts in ``next_plan`` are left out.
     """
     actions = actions_in(plan.chains)
-    yield from _changes_that_create_secrets(actions)
+    for action in actions:
+        if isinstance(action, CreateSecret | MintGeneration):
+            yield _change_for_new_version(action)
+        elif isinstance(action, SwitchAlias):
+            yield _change_for_alias_switch(action)
     begun, later = _updates_by_service(plan), _updates_by_service(next_plan)
     asked_by = {(c.name, s.name): s.asked_by for c in next_plan.conditions for s in c.services}
     for service_id in begun | later:
@@ -395,14 +399,6 @@ def _change_for_service_update(
         now=now,
         is_rollback=action.reason == Reason.GOING_BACK,
     )
-
-
-def _changes_that_create_secrets(actions: Iterable[Action]) -> Iterator[Change]:
-    for action in actions:
-        if isinstance(action, CreateSecret | MintGeneration):
-            yield _change_for_new_version(action)
-        elif isinstance(action, SwitchAlias):
-            yield _change_for_alias_switch(action)
 
 
 def _change_for_alias_switch(action: SwitchAlias) -> Change:

@@ -144,7 +144,11 @@ def _is_allowed_by_reviewed_plan(
         case WakeUpdater():
             return action.service_id in reviewed.rolls
         case SwitchAlias():
-            return _may_switch_alias(action, reviewed)
+            # The file lists the switch itself, or the creation or a rollout of its version.
+            name = action.version.docker_name
+            creations = {(ChangeKind.CREATE, action.docker_name), (ChangeKind.CREATE, name)}
+            moved_to = (to for roll in reviewed.rolls.values() for *_, to in roll.moves)
+            return bool(reviewed.by_name.keys() & creations) or name in moved_to
         case RemoveSecret():
             planned = reviewed.by_name.get((ChangeKind.REMOVE, action.docker_name))
             return planned is not None and planned.id == action.secret_id
@@ -152,21 +156,6 @@ def _is_allowed_by_reviewed_plan(
             return (ChangeKind.END, action.docker_name) in reviewed.by_name
         case _:
             return True
-
-
-def _may_switch_alias(action: SwitchAlias, reviewed: PlanFile) -> bool:
-    """Return whether the reviewed plan file allows the switch of an alias.
-
-    The file allows it by listing the switch itself. It also allows it by listing the creation or a
-    rollout of the version that the alias would get.
-    """
-    name = action.version.docker_name
-    if any(
-        (ChangeKind.CREATE, docker_name) in reviewed.by_name
-        for docker_name in (action.docker_name, name)
-    ):
-        return True
-    return any(to_name == name for roll in reviewed.rolls.values() for *_, to_name in roll.moves)
 
 
 def _may_update_service(

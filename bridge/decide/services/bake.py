@@ -77,7 +77,7 @@ def proof_deadline_of(
     ``candidates`` has the ids of those versions. A task must stay up until its health check could
     have failed, and a worker must finish a run. If both apply, the later time counts.
     """
-    versions = (context.swarm.version_by_id[version_id] for version_id in candidates)
+    versions = context.swarm.versions_among(candidates)
     unproven = frozenset(
         v.id for v in versions if not (v.is_rollout_complete or v.has_baked(service.id))
     )

@@ -268,7 +268,13 @@ def _with_configured_reference_changes(
         edits += match.edits
         adds += tuple(_with_default_target(add, name) if file else add for add in match.adds)
         if match.is_ambiguous:
-            hold = replace(_ambiguous_target_hold(service, stem, references), secret=name)
+            targets = ", ".join(ref.target for ref in references)
+            message = (
+                f"{service.name} has {references[0].secret_name} under the targets {targets}, and"
+                f" none is {stem}: give the `target` that is meant, or a list with one entry for"
+                " each"
+            )
+            hold = _service_file_hold(service, name, message)
     if (edits, adds, hold) != (files.edits, files.adds, files.hold):  # ``replace`` is slow
         files = replace(files, edits=edits, adds=adds, hold=hold)
     changes = _describe_reference_changes(files)
@@ -328,15 +334,6 @@ def _match_file_fields_to_references(
         else:  # no reference can be meant without guessing
             adds.append(file)
     return _ReferenceChanges(tuple(edits), tuple(adds))
-
-
-def _ambiguous_target_hold(service: Service, name: str, references: tuple[Reference, ...]) -> Hold:
-    targets = ", ".join(ref.target for ref in references)
-    message = (
-        f"{service.name} has {references[0].secret_name} under the targets {targets}, and"
-        f" none is {name}: give the `target` that is meant, or a list with one entry for each"
-    )
-    return _service_file_hold(service, name, message)
 
 
 def _service_file_hold(

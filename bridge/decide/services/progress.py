@@ -163,9 +163,7 @@ def candidate_version_ids(service: Service, swarm: SwarmView, instance: str) -> 
     Such a version is not yet good, or its rollout to this service is still open. Only the versions
     of ``instance`` count.
     """
-    ours = (
-        v for v in map(swarm.version_by_id.get, service.secret_ids) if v and v.instance == instance
-    )
+    ours = (v for v in swarm.versions_among(service.secret_ids) if v.instance == instance)
     return frozenset(v.id for v in ours if not v.is_rollout_complete or v.is_rolling_to(service.id))
 
 

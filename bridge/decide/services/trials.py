@@ -182,7 +182,7 @@ def tasks_with_unexpected_exits(
     exited = []
     for task in history.tasks_with_outcome(EXIT_OUTCOMES, after=since, having=[version.id]):
         # A quarantined version of another secret may be the cause. Only a try alone can tell.
-        others = filter(None, map(swarm.version_by_id.get, task.secret_ids - {version.id}))
+        others = swarm.versions_among(task.secret_ids - {version.id})
         if not (task.lost or any(v.quarantined and not v.is_rollout_complete for v in others)):
             exited.append(task)
     return worker_exits_of(service, context).without_normal_exits(exited)

@@ -267,7 +267,7 @@ def _must_see_task_run_to_trust_its_exit(
         return False
     if record and not record.is_done_and_cannot_reopen:
         return True
-    versions = filter(None, map(swarm.version_by_id.get, service.secret_ids))
+    versions = swarm.versions_among(service.secret_ids)
     return not all(
         version.is_rollout_complete or version.finished_rollout_to(service.id)
         for version in versions
@@ -380,7 +380,7 @@ def _runs_on_trusted_versions(history: TaskHistory, swarm: SwarmView) -> list[Ru
     for runs in history.runs_by_slot():
         for run in runs:
             exited_at_once = run.seconds < IMMEDIATE_EXIT_SECONDS and not _is_timer_like(service)
-            versions = filter(None, map(swarm.version_by_id.get, run.task.secret_ids))
+            versions = swarm.versions_among(run.task.secret_ids)
             is_untrusted = any(v.quarantined or v.is_rolling_to(service.id) for v in versions)
             if not (exited_at_once or is_untrusted):
                 sound.append(run)

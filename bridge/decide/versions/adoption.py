@@ -45,7 +45,6 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import (
     ADOPTED,
     GOOD,
-    PREFIX,
     REPLACES,
     SAME_BUT_FOR_NEWLINE,
     SAME_BYTES,
@@ -53,15 +52,6 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, hand_made_identity
-
-
-def adoptable_by_patterns(
-    instance: str, patterns: tuple[str, ...], swarm: SwarmView
-) -> tuple[DockerSecret, ...]:
-    """Return the adoptable Docker secrets whose names match a shell pattern, newest first."""
-    matching = (s for s in swarm.secrets if any(fnmatchcase(s.name, p) for p in patterns))
-    adoptable = (secret for secret in matching if swarm.may_be_adopted(secret.id, instance))
-    return tuple(sorted(adoptable, key=lambda secret: (secret.created, secret.name), reverse=True))
 
 
 def adoptable_docker_secrets(
@@ -86,8 +76,11 @@ def adoptable_docker_secrets(
         # get the whole adoption refused.
         if match.is_adoptable or docker_secret.id in swarm.used_secret_ids:
             names.append(docker_secret.name)
-    named = adoptable_by_patterns(instance, (*patterns, *names), swarm)
-    return [each for each in named if not belongs_to_other_entry(secret, each.name, owners)]
+    patterns = (*patterns, *names)
+    matching = (s for s in swarm.secrets if any(fnmatchcase(s.name, p) for p in patterns))
+    adoptable = (s for s in matching if swarm.may_be_adopted(s.id, instance))
+    own = (s for s in adoptable if not belongs_to_other_entry(secret, s.name, owners))
+    return sorted(own, key=lambda each: (each.created, each.name), reverse=True)
 
 
 def why_not_adoptable(secret: DesiredSecret) -> str:
@@ -329,14 +322,6 @@ def advice_for_adoption_quarantine(target: SecretTarget, mark: Quarantine) -> St
         ),
         Step("write a new value", Write()),
     )
-
-
-def bridge_label_names(labels: Iterable[str]) -> frozenset[str]:
-    """Return the names of the bridge's own labels among ``labels``.
-
-    They are dropped when the bridge stops managing a hand-made Docker secret.
-    """
-    return frozenset(label for label in labels if label.startswith(PREFIX))
 
 
 # --- Docker secrets that a stack created from a `file:` -------------------------------------------

@@ -406,7 +406,7 @@ def needs_new_credential(aliases: AliasState, target: SecretTarget, swarm: Swarm
     """
     if aliases.due is None or aliases.lacking is None:
         return False
-    newest = target.versions[0] if target.versions else aliases.due
+    newest = target.newest or aliases.due
     has_failed = newest != aliases.due and newest.quarantined and not newest.rolled_back
     if aliases.urgent:
         # The aliases may hold the newest generation only because no other value was available.

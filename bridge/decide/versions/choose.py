@@ -152,15 +152,12 @@ def _unchanged_files_kept_by_services(
 
 
 def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretTarget:
-    return _with_preceding_versions(with_earlier_content(target, context), context)
-
-
-def _with_preceding_versions(target: SecretTarget, context: Context) -> SecretTarget:
     """Return ``target`` with the earlier versions that its create action compares the value with.
 
     The comparison shows whether the new version starts a rotation, or continues the rotation that
     an earlier version has started.
     """
+    target = with_earlier_content(target, context)
     create, document = target.create, context.vault.result_for(target.secret.source)
     if not isinstance(create, CreateSecret) or isinstance(document, Unreadable):
         return target

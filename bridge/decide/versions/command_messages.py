@@ -1,4 +1,9 @@
-"""Compose the warnings and explanations that an operator's command prints."""
+"""Compose the warnings and explanations that an operator's command prints.
+
+A command such as `rollback` only stores a request, which the leading bridge carries out later. So
+these messages say what will happen: which waiting request is cancelled, why services may fail on
+the version that they return to, or why a version stays set aside after `resume`.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +16,13 @@ from bridge.decide.versions.commands import (
     is_rolled_back,
     merge_with_pending,
     quarantines_lifted_by,
-    service_ids_with_operator_quarantine,
     updates_held_by_failed_release,
     versions_manually_replaced,
 )
 from bridge.decide.versions.rollback_targets import requested_rollback_target
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -66,10 +71,7 @@ def command_warnings(
             f" `vault-bridge rotate {name} --revoke-first` revokes it now."
         )
     if request.do == RequestCommand.ROLLBACK:
-        target = requested_rollback_target(versions, request)
-        yield from _rollback_warnings(target, swarm)
-        yield from _replaced_without_services_warnings(target, versions, swarm)
-        yield from _former_issuer_warnings(target, versions)
+        yield from _rollback_warnings(request, versions, swarm)
     elif request.do in (RequestCommand.RESUME, RequestCommand.RETRY):
         yield from describe_remaining_quarantine(request, versions, swarm, spelling=spelling)
 
@@ -134,8 +136,11 @@ def _is_usable_after_retry(version: SecretVersion) -> bool:
     )
 
 
-def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Iterator[str]:
+def _rollback_warnings(
+    request: OperatorRequest, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[str]:
     """Yield the reasons why services may fail on the rollback target."""
+    version = requested_rollback_target(versions, request)
     if version is None:
         return
     if version.quarantined:
@@ -157,13 +162,17 @@ def _rollback_warnings(version: SecretVersion | None, swarm: SwarmView) -> Itera
             f"{version.docker_name} is {version.deletion} in Vault, so somebody may want nobody to"
             " have it: make sure that its value is still valid, and has not leaked."
         )
+    leased, newest = version.leased, versions[0].leased
+    if leased and newest and leased.issuer != newest.issuer:
+        yield f"{version.docker_name} is of a former issuer: make sure that clients still trust it."
+    yield from _replaced_without_services_warnings(version, versions, swarm)
 
 
 def _replaced_without_services_warnings(
-    version: SecretVersion | None, versions: Sequence[SecretVersion], swarm: SwarmView
+    version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
 ) -> Iterator[str]:
     """Yield a warning if ``wait`` may have freed the rollback target, which has no label for it."""
-    if version is None or version.leased or version.declared_unused_at:
+    if version.leased or version.declared_unused_at:
         return
     newest = versions[0]
     if newest.counts_as_working or version.id in swarm.services_by_secret:
@@ -174,19 +183,6 @@ def _replaced_without_services_warnings(
             f"The services that had {version.docker_name} are gone, so `wait` may have reported it"
             " as no longer needed: make sure that its value is still valid."
         )
-
-
-def _former_issuer_warnings(
-    version: SecretVersion | None, versions: Sequence[SecretVersion]
-) -> Iterator[str]:
-    """Yield a warning if the rollback target is a certificate from a former issuer."""
-    if (
-        version
-        and version.leased
-        and versions[0].leased
-        and version.leased.issuer != versions[0].leased.issuer
-    ):
-        yield f"{version.docker_name} is of a former issuer: make sure that clients still trust it."
 
 
 def describe_remaining_quarantine(
@@ -211,7 +207,7 @@ def describe_remaining_quarantine(
         *(quarantines_lifted_by(newest, queued.do) for queued in (request, *request.then))
     )
     remaining = newest.quarantined_for - released
-    failed = remaining - service_ids_with_operator_quarantine(newest)
+    failed = remaining - newest.quarantine_messages(QuarantineCause.OPERATOR).keys()
     if failed:
         yield (
             f"{newest.docker_name} stays set aside for {_service_names(failed, swarm)} after a"

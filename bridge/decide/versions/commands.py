@@ -35,11 +35,6 @@ _QUARANTINES_LIFTED_BY = {
 }
 
 
-def service_ids_with_operator_quarantine(version: SecretVersion) -> frozenset[str]:
-    """Return the ids of the services for which an operator has quarantined a version."""
-    return frozenset(version.quarantine_messages(QuarantineCause.OPERATOR))
-
-
 def quarantines_lifted_by(version: SecretVersion, command: RequestCommand) -> frozenset[str]:
     """Return the ids of the services for which `retry` or `resume` lifts a version's quarantine.
 

@@ -144,7 +144,12 @@ def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World)
     times: dict[str, str] = {}
     for version in versions:
         for file, stored in version.files.items():
-            times[stored.id] = _content_date_ignoring_other_versions(version, file)
+            time = version.content_dates.files.get(file, version.identity.created)
+            if version.adopted:
+                # Services often had the value long before somebody wrote it to Vault.
+                in_swarm = hand_made_identity(version.identity.source, version.created).created
+                time = min(time, in_swarm, key=parse_nanoseconds)
+            times[stored.id] = time
     equals: dict[str, list[str]] = {}
     for one, other in _docker_id_pairs_with_same_value(versions):
         equals.setdefault(one, []).append(other)
@@ -164,15 +169,6 @@ def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World)
                 earliest[secret_id] = times[first]
                 pending += equals.get(secret_id, ())
     return earliest
-
-
-def _content_date_ignoring_other_versions(version: SecretVersion, file: str) -> str:
-    time = version.content_dates.files.get(file, version.identity.created)
-    if version.adopted:
-        # Services often had the value long before somebody wrote it to Vault.
-        in_swarm = hand_made_identity(version.identity.source, version.created).created
-        return min(time, in_swarm, key=parse_nanoseconds)
-    return time
 
 
 def _docker_id_pairs_with_same_value(

@@ -197,10 +197,12 @@ def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
             continue
 
         labels = label_names_by_service(swarm.secret_by_id[version.id].labels)
-        drop: set[str] = set()
-        for service_id in removed_ids:
-            drop.update(labels[service_id])
-        if not _is_retired_with_newer_good_version(version, swarm):
+        drop = {label for service_id in removed_ids for label in labels[service_id]}
+        versions = swarm.versions_of(instance, version.secret)
+        is_replaced = any(v.is_rollout_complete and version.order < v.order for v in versions)
+        leased = version.leased
+        is_retired = leased.is_retiring_or_invalid if leased else version.declared_unused_at
+        if not (is_replaced and is_retired):
             # Removing the service that failed must not let the version go to the others.
             drop -= {quarantine_label_name(service_id) for service_id in version.failed_service_ids}
         if drop:
@@ -210,13 +212,3 @@ def drop_removed_service_labels(instance: str, swarm: SwarmView) -> list[Chain]:
             )
             chains.append((replace(write, gone=removed_ids),))
     return chains
-
-
-def _is_retired_with_newer_good_version(version: SecretVersion, swarm: SwarmView) -> bool:
-    """Return whether a version is retired or declared unused, and a newer version is good."""
-    versions = swarm.versions_of(version.instance, version.secret)
-    replaced = any(other.is_rollout_complete and version.order < other.order for other in versions)
-    retired = (
-        version.leased.is_retiring_or_invalid if version.leased else version.declared_unused_at
-    )
-    return replaced and bool(retired)

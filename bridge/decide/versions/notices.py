@@ -20,24 +20,28 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 
 
-def describe_content_change(target: SecretTarget) -> str:
-    """Return a message if a secret's content settings, such as its format or field, have changed.
+def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
+    """Return a notice for each secret whose newest version was made with outdated settings.
 
-    It compares the configuration with the settings that the newest usable version was made with.
-    The result is empty if they agree, or if a new version is about to be created.
+    These are the settings that shape the content, such as the format, field or template. The result
+    is keyed by secret name. There is no notice if a new version is about to be created.
     """
-    version, wanted = target.newest_usable, target.secret.content.shape
-    if version is None or target.create or version.shape in ("", wanted):
-        return ""
-    stored = _describe_content_settings(version.shape)
-    configured = _describe_content_settings(wanted)
-    message = (
-        f"{version.docker_name} was made with `{stored}`, and the configuration has `{configured}`"
-    )
-    if stored == configured:
-        part = "content of a file" if version.file else "template"
-        message = f"{version.docker_name} was made with another {part} than the configuration has"
-    return message
+    notices = {}
+    for target in targets:
+        version, wanted = target.newest_usable, target.secret.content.shape
+        if version is None or target.create or version.shape in ("", wanted):
+            continue
+        stored = _describe_content_settings(version.shape)
+        configured = _describe_content_settings(wanted)
+        difference = f"`{stored}`, and the configuration has `{configured}`"
+        if stored == configured:
+            part = "content of a file" if version.file else "template"
+            difference = f"another {part} than the configuration has"
+        message = f"{version.docker_name} was made with {difference}"
+        notices[version.secret] = Hold(
+            secret=version.secret, reason=Reason.CONTENT_CHANGED, message=message
+        )
+    return notices
 
 
 def _describe_content_settings(shape: str) -> str:
@@ -50,21 +54,6 @@ def _describe_content_settings(shape: str) -> str:
     parts = shape.split(":")
     hashed = parts[0] in (Format.TEMPLATE, Format.FILES)
     return ":".join([parts[0], *parts[2:]]) if hashed else shape
-
-
-def content_change_notices(targets: Iterable[SecretTarget]) -> dict[str, Hold]:
-    """Return a notice for each secret whose newest version was made with outdated settings.
-
-    These are the settings that shape the content, such as the format, field or template. The result
-    is keyed by secret name.
-    """
-    return {
-        target.secret.name: Hold(
-            secret=target.secret.name, reason=Reason.CONTENT_CHANGED, message=change
-        )
-        for target in targets
-        if (change := describe_content_change(target))
-    }
 
 
 def why_resync_is_impossible(secret: DesiredSecret) -> str:

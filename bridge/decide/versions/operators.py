@@ -13,7 +13,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.adoption import (
-    bridge_label_names,
     plan_adoption,
     request_refused_by_guard,
 )
@@ -54,6 +53,7 @@ from bridge.model.versions.labels import (
     BLOCKED,
     FAILED,
     OPERATOR_REQUEST,
+    PREFIX,
     RETIRED,
     RETIRING,
     REVOCATION_REQUESTED,
@@ -110,18 +110,14 @@ def _plan_request(target: SecretTarget, request: OperatorRequest, context: Conte
         if context.vault.queried_at(tree.folder) <= parse_seconds(request.at) + 1:
             return ()
         why = f"forget has lapsed: {name} is mirrored from {tree.folder}"
-        return (
-            replace(_complete_request_action(name, request), reason=Reason.SUPERSEDED, why=why),
-        )
+        return (_replace_request_action(name, request, request.next, Reason.SUPERSEDED, why),)
     document = context.vault.result_for(target.secret.source)
     # A version that is deleted or refused may be days old, and no reason to overrule the command.
     is_unusable = target.hold is not None and not target.hold.waits
     missed = [] if is_unusable else unmirrored_vault_versions(document, target.versions)
     if corrected := rollback_with_corrected_target(request, target.versions, missed):
         why = f"Vault had a newer version than the command knew, so it is a {corrected.text}"
-        label = f"{REQUEST_PREFIX}{name}"
-        put, drop = {label: corrected.write()}, {label: request.stored_text}
-        correction = NoteState(name, put, drop, Reason.SUPERSEDED, why)
+        correction = _replace_request_action(name, request, corrected, Reason.SUPERSEDED, why)
         return (correction, *_complete_or_refuse_request(target, corrected, context))
     return _complete_or_refuse_request(target, request, context)
 
@@ -134,20 +130,24 @@ def _complete_or_refuse_request(
     if result is None:
         return ()
     if isinstance(result, str):
-        return (_store_refused_request_action(name, request, replace(request, refused=result)),)
+        marked = replace(request, refused=result)
+        return (_replace_request_action(name, request, marked, Reason.WISH_REFUSED, result),)
     if refused := request_refused_by_guard(target.secret, request, result, context):
-        return (_store_refused_request_action(name, request, refused),)
+        return (
+            _replace_request_action(name, request, refused, Reason.WISH_REFUSED, refused.refused),
+        )
     if request.do == RequestCommand.ROTATE and result:
         return result  # the request stays until the new generation exists
     return (*result, _complete_request_action(name, request))
 
 
-def _store_refused_request_action(
-    name: str, request: OperatorRequest, refused: OperatorRequest
+def _replace_request_action(
+    name: str, stored: OperatorRequest, new: OperatorRequest | None, reason: Reason, why: str
 ) -> NoteState:
+    """Return the write that replaces a secret's stored request; None as ``new`` only removes it."""
     label = f"{REQUEST_PREFIX}{name}"
-    put, drop = {label: refused.write()}, {label: request.stored_text}
-    return NoteState(name, put, drop, Reason.WISH_REFUSED, refused.refused)
+    put = {label: new.write()} if new else {}
+    return NoteState(name, put, {label: stored.stored_text}, reason, why)
 
 
 def _evaluate_request(
@@ -163,7 +163,15 @@ def _evaluate_request(
         case RequestCommand.RETRY:
             return _plan_retry(target, request, context.swarm)
         case RequestCommand.RESUME:
-            return _plan_resume(target, request)
+            why = "an operator has undone the rollback to it"
+            undone = tuple(
+                Annotate.for_version(
+                    version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK})
+                )
+                for version in target.versions
+                if version.rollback
+            )
+            return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
         case RequestCommand.ROTATE:
             return _plan_rotate(target, request)
         case RequestCommand.RESYNC:
@@ -216,7 +224,9 @@ def _plan_forget(
             version,
             reason=Reason.FORGOTTEN,
             why="an operator ran `forget`, and it was made by hand",
-            drop=bridge_label_names(swarm.secret_by_id[version.id].labels),
+            drop=frozenset(
+                label for label in swarm.secret_by_id[version.id].labels if label.startswith(PREFIX)
+            ),
         )
         for version in by_hand
     )
@@ -309,16 +319,6 @@ def _store_rollback_request_on_version(
         why = f"what was written to Vault by {rollback.written_until} stays out"
         put = {ROLLBACK: rollback.write()}
         yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
-
-
-def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...]:
-    why = "an operator has undone the rollback to it"
-    undone = tuple(
-        Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
-        for version in target.versions
-        if version.rollback
-    )
-    return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
 
 
 def _allow_withheld_version(
@@ -611,8 +611,5 @@ def _lift_quarantine_action(
 
 
 def _complete_request_action(name: str, request: OperatorRequest) -> NoteState:
-    label, following = f"{REQUEST_PREFIX}{name}", request.next
-    put = {label: following.write()} if following else {}
-    return NoteState(
-        name, put, {label: request.stored_text}, Reason.WISHED, f"{request.do} is carried out"
-    )
+    why = f"{request.do} is carried out"
+    return _replace_request_action(name, request, request.next, Reason.WISHED, why)

@@ -55,18 +55,13 @@ def max_age_deadline_of(target: SecretTarget, world: World, now: float) -> MaxAg
     if overdue_at > now:
         return MaxAgeDeadline(overdue_at, None)
     created = timestamp(parse_seconds(content.created))
-    subject = _describe_overdue_content(used, content)
+    subject = str(used.name)
+    if content.is_older_than(used.identity.created):
+        subject = f"the {content.oldest_part or 'content'} of {subject}"
     message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
     steps = _advice_for_overdue_secret(target, used, dates, now - limit)
     notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
     return MaxAgeDeadline(overdue_at, notice)
-
-
-def _describe_overdue_content(version: SecretVersion, content: ContentDates) -> str:
-    name = str(version.name)
-    if not content.is_older_than(version.identity.created):
-        return name
-    return f"the {content.oldest_part or 'content'} of {name}"
 
 
 def _advice_for_overdue_secret(
@@ -123,31 +118,18 @@ def _version_with_oldest_content(
     return min(live, key=lambda v: (parse_nanoseconds(dates[v.id].created), v.order), default=None)
 
 
-def oldest_running_version(versions: Iterable[SecretVersion], world: World) -> Identity | None:
+def oldest_running_version(versions: Sequence[SecretVersion], world: World) -> Identity | None:
     """Return the oldest version that a running or starting task has.
 
     The result is None until some task with a version is actually running. The engine lists new
     tasks before it starts them, and a service that is getting its first version still runs without
     the secret at that time.
     """
-    versions = tuple(versions)
-    return (
-        _oldest_version_in_live_tasks(versions, world)
-        if _has_running_task(versions, world)
-        else None
-    )
+    if not _has_running_task(versions, world):
+        return None
+    live = world.swarm.secret_ids_of_live_tasks
+    return min((version.identity for version in versions if version.id in live), default=None)
 
 
 def _has_running_task(versions: Iterable[SecretVersion], world: World) -> bool:
     return any(version.id in world.swarm.secret_ids_of_running_tasks for version in versions)
-
-
-def _oldest_version_in_live_tasks(
-    versions: Iterable[SecretVersion], world: World
-) -> Identity | None:
-    live = (
-        version.identity
-        for version in versions
-        if version.id in world.swarm.secret_ids_of_live_tasks
-    )
-    return min(live, default=None)

@@ -117,7 +117,12 @@ def _ids_kept_although_unneeded(
     own = target.all_versions
     kept = set(protected_rollback_target_ids(own, target.secret.source))
     kept |= _retained_version_ids(own, target, retain) - destroyed
-    kept |= _newest_good_version_ids(target)
+    # While no service runs with the secret, any number of untried versions may follow the newest
+    # good version, and the newest that is known to work. Those two stay unless withheld.
+    good = [v for v in target.versions if v.is_rollout_complete and not v.is_quarantined_for_all]
+    served = [version for version in good if version.counts_as_working]
+    newest = good[:1] + served[:1]
+    kept |= {v.id for v in newest if is_usable(v, HandoutPurpose.ROLLOUT, target.facts_of(v))}
     # A generation stays until it is labelled as expired or revoked. For example, only its Docker
     # secret tells the bridge that it still has to rotate a static role.
     kept.update(v.id for v in target.versions if v.leased and not v.leased.gone_at)
@@ -127,21 +132,6 @@ def _ids_kept_although_unneeded(
         if former:
             kept.add(former.id)
     return kept
-
-
-def _newest_good_version_ids(target: SecretTarget) -> set[str]:
-    """Return the ids of the newest good version, and of the newest version that is known to work.
-
-    They can differ while the newest good version is not confirmed. Either is left out if it is
-    withheld.
-
-    ``retain.versions`` alone would not protect them from pruning: while no service runs with the
-    secret, any number of untried versions may follow them.
-    """
-    good = [v for v in target.versions if v.is_rollout_complete and not v.is_quarantined_for_all]
-    served = [version for version in good if version.counts_as_working]
-    newest = good[:1] + served[:1]
-    return {v.id for v in newest if is_usable(v, HandoutPurpose.ROLLOUT, target.facts_of(v))}
 
 
 def _file_removals_of_destroyed_versions(

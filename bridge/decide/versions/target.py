@@ -47,7 +47,6 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.history import ids_quarantined_by_adoption
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
-from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.requests import RequestCommand, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.stack_files import adoption_steps, renaming_step
@@ -610,7 +609,11 @@ def _create_action_or_hold(
             so on.
     """
     secret = target.secret
-    verdict = content_refusal_for(secret, current, swarm, memory)
+    # Its content may have been refused. A change of the format or other settings voids that.
+    verdicts = filter(None, (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)))
+    verdict = next(
+        (v for v in verdicts if (v.identity, v.shape) == (current, secret.content.shape)), None
+    )
     if verdict and not is_damage_approved(verdict, secret.name, target.all_versions, swarm):
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _make_hold(secret, verdict.reason, message)
@@ -691,20 +694,6 @@ def _name_taken_hold(
             steps = (*adoption_steps(holder), *steps)
         steps += (renaming_step(holder),)
     return Hold(secret=secret.name, reason=Reason.NOT_OWNED, message=message, steps=steps)
-
-
-def content_refusal_for(
-    secret: DesiredSecret, identity: Identity, swarm: SwarmView, memory: Memory
-) -> ContentVerdict | None:
-    """Return the record that the bridge refused to mirror a Vault version because of its content.
-
-    The record comes from memory or the state config. The result is None if there is no record, or
-    if the secret's format or other content settings have changed since the refusal.
-    """
-    for verdict in (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)):
-        if verdict and verdict.identity == identity and verdict.shape == secret.content.shape:
-            return verdict
-    return None
 
 
 def _make_hold(secret: DesiredSecret, reason: Reason, message: str, *, waits: bool = False) -> Hold:

@@ -208,7 +208,7 @@ def _may_have_caused_task_failure(
         return False
     if not others <= swarm.secret_by_id.keys():
         return False  # another of the task's Docker secrets was pruned since
-    for other in filter(None, map(swarm.version_by_id.get, others)):
+    for other in swarm.versions_among(others):
         if task.state_at <= other.created:
             continue  # the service skipped that version: the task ran on an earlier one
         if _was_other_version_unproven(other, newest, task.service_id):

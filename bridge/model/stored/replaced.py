@@ -34,8 +34,6 @@ def write_replaced_versions(versions: Iterable[ReplacedVersion]) -> str:
 
 def read_replaced_versions(text: str) -> tuple[ReplacedVersion, ...]:
     """Parse a version's label ``replaces``; return no versions if it is empty or damaged."""
-    if not text:
-        return ()
     try:
         return tuple(
             ReplacedVersion(str(secret_id), str(name), None if number is None else int(number))

@@ -161,14 +161,9 @@ def versions_with_other_bytes(
     Equal content is recognised even if the versions in between were pruned.
     """
     same = version_ids_with_same_bytes(newest, older)
-    return [
-        v for v in older if v.id not in same and not _is_value_unchanged_since_version(v, newest)
-    ]
-
-
-def _is_value_unchanged_since_version(version: SecretVersion, newest: SecretVersion) -> bool:
-    """Return whether the label ``since`` of ``newest`` shows that ``version`` has its value."""
-    if newest.since is None or version.shape != newest.shape:
-        return False
-    first = replace(newest.identity, version=newest.since.version, created=newest.since.created)
-    return version.identity.source == first.source and version.identity.order >= first.order
+    if newest.since:
+        # The label `since` names the first of the consecutive versions with these bytes.
+        first = replace(newest.identity, version=newest.since.version, created=newest.since.created)
+        alike = (v for v in older if v.shape == newest.shape and v.identity.source == first.source)
+        same.update(version.id for version in alike if version.identity.order >= first.order)
+    return [version for version in older if version.id not in same]

@@ -783,7 +783,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         allowed=_parse_deletion_state(labels.get(ALLOWED, ""), damaged=Deletion.NONE),
         same=labels.get(SAME_BYTES, ""),
         since=_read_label(labels, CONTENT_ORIGIN, ContentOrigin.read),
-        replaces=read_replaced_versions(labels.get(REPLACES, "")),
+        replaces=_read_label(labels, REPLACES, read_replaced_versions) or (),
         quarantines=quarantines_in(marks) or _EMPTY_MAP,
         records=read_labels_with_prefix(marks, ROLL, RollRecord.read) or _EMPTY_MAP,
         leased=Leased.read(labels),

@@ -198,13 +198,11 @@ class _VersionResolver:
         Return None if there is no such version. Also return None if the service is not known to
         work on the Docker secrets that it has.
         """
-        own = (
-            self._version_by_docker_id[docker_id]
-            for docker_id in ids
-            if docker_id in self._version_by_docker_id
-        )
-        if not all(_is_known_to_work(version, service_id) for version in own):
-            return None
+        for own in filter(None, map(self._version_by_docker_id.get, ids)):
+            if own.record_of_unproved_rollout(service_id) or own.quarantine_for(service_id):
+                return None  # a verdict is pending
+            if not (own.is_rollout_complete or own.has_baked(service_id)):
+                return None
         originals = {self._original.get(docker_id, docker_id) for docker_id in ids}
         same = (v for v in self._view.versions_of(*secret) if v.unchanged >= originals)
         later = [
@@ -226,12 +224,6 @@ def _aliases_with_version_and_file(view: SwarmView) -> Iterator[tuple[str, Secre
     for alias in view.alias_by_id.values():
         if held_version := view.version_by_id.get(alias.version_id or ""):
             yield alias.id, held_version, alias.file
-
-
-def _is_known_to_work(version: SecretVersion, service_id: str) -> bool:
-    """Return whether a service is known to work on a version, so that no verdict is pending."""
-    doubt = version.record_of_unproved_rollout(service_id) or version.quarantine_for(service_id)
-    return not doubt and bool(version.is_rollout_complete or version.has_baked(service_id))
 
 
 def _may_service_count_as_having_version(version: SecretVersion, service_id: str) -> bool:

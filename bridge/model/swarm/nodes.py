@@ -31,8 +31,23 @@ class Node:
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> Node:
         """Parse a node from the Engine API."""
-        attributes = _read_constraint_attributes(raw)
-        unavailable = _UNAVAILABLE.get((raw.get("Spec") or {}).get("Availability", ""))
+        spec = raw.get("Spec") or {}
+        description = raw.get("Description") or {}
+        platform = description.get("Platform") or {}
+        values = {
+            "node.id": raw["ID"],
+            "node.ip": raw["Status"].get("Addr"),
+            "node.hostname": description.get("Hostname"),
+            "node.role": spec.get("Role"),
+            "node.platform.os": platform.get("OS"),
+            "node.platform.arch": platform.get("Architecture"),
+        }
+        engine = description.get("Engine") or {}
+        for prefix, owner in ((_NODE_LABELS, spec), (_ENGINE_LABELS, engine)):
+            labels = owner.get("Labels") or {}
+            values.update((prefix + name, value) for name, value in labels.items())
+        attributes = {key: str(value) for key, value in values.items() if value}
+        unavailable = _UNAVAILABLE.get(spec.get("Availability", ""))
         # Healthy nodes are `unknown` or `disconnected` for a moment after each election.
         if raw["Status"].get("State") == "down":
             unavailable = "down"
@@ -83,22 +98,3 @@ class Node:
             if key.lower().startswith(prefix):  # only the label's own name is case-sensitive
                 return self.attributes.get(prefix + key[len(prefix) :], "")
         return self.attributes.get(key.lower())
-
-
-def _read_constraint_attributes(raw: Mapping[str, Any]) -> dict[str, str]:
-    spec = raw.get("Spec") or {}
-    description = raw.get("Description") or {}
-    platform = description.get("Platform") or {}
-    values = {
-        "node.id": raw["ID"],
-        "node.ip": raw["Status"].get("Addr"),
-        "node.hostname": description.get("Hostname"),
-        "node.role": spec.get("Role"),
-        "node.platform.os": platform.get("OS"),
-        "node.platform.arch": platform.get("Architecture"),
-    }
-    engine = description.get("Engine") or {}
-    for prefix, owner in ((_NODE_LABELS, spec), (_ENGINE_LABELS, engine)):
-        labels = owner.get("Labels") or {}
-        values.update((prefix + name, value) for name, value in labels.items())
-    return {key: str(value) for key, value in values.items() if value}

@@ -95,7 +95,14 @@ def _unschedulable_per_scheduler(
     """
     refused = (t for t in waiting if t.unplaced and service.secret_ids <= t.secret_ids)
     latest = max(refused, key=lambda task: (task.created, task.state_at), default=None)
-    if latest is None or _is_scheduler_error_refuted(latest.error, service, nodes):
+    if latest is None:
+        return None
+    # Only errors about availability and constraints can be checked against the nodes. For a
+    # constraint such as `node.ip==10.0.0.9`, only Swarm knows.
+    is_checkable = all(
+        UNAVAILABLE in cause or UNSATISFIED in cause for cause in latest.error.split(";")
+    )
+    if is_checkable and any(node.surely_accepts_task(service.constraints) for node in nodes):
         return None
     # The scheduler stops retrying once the service is written again, even by a deploy that changes
     # nothing, and the task keeps its last error. Only a global service's task, which has its node,
@@ -103,17 +110,6 @@ def _unschedulable_per_scheduler(
     spec_written = service.update_started or service.written
     is_outdated = not latest.node and 0 < latest.created < spec_written
     return Unschedulable(why=latest.error, unplaced=True, is_outdated=is_outdated)
-
-
-def _is_scheduler_error_refuted(error: str, service: Service, nodes: Sequence[Node]) -> bool:
-    """Return whether the scheduler's error is outdated, since a node is known to accept the task.
-
-    Only errors about availability and constraints can be checked.
-    """
-    if not all(UNAVAILABLE in cause or UNSATISFIED in cause for cause in error.split(";")):
-        return False
-    # For a constraint such as `node.ip==10.0.0.9`, only Swarm knows.
-    return any(node.surely_accepts_task(service.constraints) for node in nodes)
 
 
 def paused_nodes_skipped_by_update(

@@ -9,6 +9,7 @@ kind, and makes no request to Vault. There are two families:
   request. Its ``ending`` says how a generation becomes invalid.
 """
 
+# ruff: noqa: ARG002 - the default methods ignore arguments that some kinds of source need
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
@@ -156,7 +157,6 @@ class Source(ABC):
         A leased source has no versions in Vault, so it returns no number. It may return why no
         credential can be issued.
         """
-        del document, now
         return None, None
 
     def versions(self, document: Document, now: float) -> tuple[Identity, ...]:
@@ -164,14 +164,12 @@ class Source(ABC):
 
         Empty for leased sources: Vault returns a credential only when issuing it.
         """
-        del document, now
         return ()
 
     def deletion_of(
         self, document: Document | Unreadable, version: Identity, now: float
     ) -> Deletion | None:
         """Return a mirrored version's deletion state; None if Vault does not report it."""
-        del document, version, now
         return None
 
     def inferred(
@@ -188,7 +186,6 @@ class Source(ABC):
         Returns:
             None if the swarm has no information.
         """
-        del mirrored, refused
         return None
 
     # --- the credential behind a version ----------------------------------------------------------
@@ -269,7 +266,6 @@ class Source(ABC):
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Return the message for a credential that expired, or that others revoked or rotated."""
-        del leased
         return f"the lease of {docker_name} was revoked in Vault, or expired"
 
     @property
@@ -297,7 +293,6 @@ class Source(ABC):
             in_use: The generation that services use, if it is still valid.
             vanished: Whether somebody else invalidated the newest generation.
         """
-        del newest, in_use, vanished
         return "", False
 
 
