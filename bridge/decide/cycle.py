@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from bridge.decide.aliases.stale_deploys import plan_stale_deploy_reports
 from bridge.decide.aliases.switch import plan_alias_switches
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import credential_deadlines
-from bridge.decide.credentials.expiry import plan_expiry_alarms
+from bridge.decide.credentials.deadlines import credential_deadlines, plan_expiry_alarms
 from bridge.decide.credentials.generations import (
     LeaseDecision,
     generations_by_name,

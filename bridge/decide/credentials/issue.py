@@ -36,10 +36,9 @@ from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Leased
+from bridge.model.stored.leased import Leased, user_location_label
 from bridge.model.stored.requests import RequestCommand, requested_by_label
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.user_location import user_location_label
 from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import (
     NEVER_ROTATED,

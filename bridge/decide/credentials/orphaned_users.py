@@ -38,14 +38,14 @@ from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Owner, Reason
-from bridge.model.stored.secret_version import SecretVersion, by_order
-from bridge.model.stored.user_location import (
+from bridge.model.stored.leased import (
     USER_LEFT,
     USER_LOCATION,
     UnconfirmedUser,
     UserLocation,
     unconfirmed_users_label,
 )
+from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Document, RoleDocument, Unreadable
 

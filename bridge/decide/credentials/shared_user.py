@@ -20,8 +20,8 @@ from bridge.model.advice.step import Shell, Step
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Owner, Reason
+from bridge.model.stored.leased import UserLocation
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.user_location import UserLocation
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import StaticDocument
 from bridge.model.versions.source import Source

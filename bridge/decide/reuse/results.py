@@ -29,7 +29,7 @@ from bridge.decide.cycle import PlanWithSteps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import candidate_version_ids
-from bridge.decide.versions.overdue import max_age_deadline_of
+from bridge.decide.versions.content_age import max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition

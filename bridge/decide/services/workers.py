@@ -20,10 +20,10 @@ from dataclasses import dataclass
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.services.unknown_kind import is_kind_unknown_at_next_rollout
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
+from bridge.model.swarm.service_kinds import is_kind_unknown_at_next_rollout
 from bridge.model.swarm.task_history import (
     EXIT_OUTCOMES,
     FAILURE_OUTCOMES,

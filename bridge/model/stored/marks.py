@@ -11,6 +11,9 @@ A *block* records that a service could not start for an unrelated reason, such a
 capacity or the image. That is no evidence against the version, so it is not quarantined.
 
 A *stale deploy* records that a stack file gave a service a version which is already retired.
+
+The label ``unconfirmed`` keeps a version from being reported as good while services only exit
+with 0 on it.
 """
 
 from __future__ import annotations
@@ -391,3 +394,29 @@ class StaleDeploy:
             repeats=bool(raw.get("repeats")),
             aliased=bool(raw.get("aliased")),
         )
+
+
+@dataclass(frozen=True, slots=True)
+class UnconfirmedServices:
+    """The services whose tasks have only exited with 0 on a version, which does not confirm it.
+
+    Attributes:
+        services: Their names. Unlike an id, a name outlasts ``docker stack rm`` and a deploy.
+        was_confirmed: Whether the exits were found only after the version was reported as good.
+    """
+
+    services: frozenset[str] = frozenset()
+    was_confirmed: bool = False
+
+    def write(self) -> str:
+        """Serialise the services' names for a version's label ``unconfirmed``."""
+        return json.dumps({"services": sorted(self.services), "late": self.was_confirmed})
+
+    @classmethod
+    def read(cls, text: str) -> UnconfirmedServices:
+        """Parse a version's label ``unconfirmed``. A damaged label is read as naming no service."""
+        try:
+            raw = json.loads(text)
+            return cls(frozenset(map(str, raw["services"])), bool(raw.get("late")))
+        except PARSE_ERRORS:
+            return cls()

@@ -1,9 +1,18 @@
-"""The labels that say since when a service has no task, and whether it was up before an update."""
+"""The labels that remember what Swarm soon forgets about a service's tasks.
+
+Swarm lists only the last few tasks of each replica. To tell whether its own update has taken a
+service down, the bridge needs more, even after a restart. So a version's Docker secret records
+since when a service has no task, whether it was up before the update, and when its tasks were
+restarted.
+"""
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from dataclasses import dataclass
 
+from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_seconds, parse_seconds_or_none, timestamp
 
 
@@ -56,3 +65,20 @@ class ServiceUpBeforeUpdate:
         if second.isdecimal():
             return cls(parse_seconds(at), start=float(second))
         return cls(parse_seconds(at), due=parse_seconds_or_none(second))
+
+
+Restarts = Mapping[str, tuple[float, ...]]
+"""By slot or node: when the latest two tasks were created whose predecessors Swarm has dropped."""
+
+
+def write_restarts(restarts: Restarts) -> str:
+    """Serialise the times of a service's restarts for the label ``restarts.<service id>``."""
+    return json.dumps(restarts, sort_keys=True)
+
+
+def read_restarts(text: str) -> Restarts:
+    """Parse the label ``restarts.<service id>``; return no restarts if it is damaged."""
+    try:
+        return {slot: tuple(map(float, times)) for slot, times in json.loads(text).items()}
+    except PARSE_ERRORS:
+        return {}

@@ -1,16 +1,23 @@
-"""The label that lists the versions whose values a rotation takes out of use.
+"""The labels that let ``wait`` confirm a rotation after its earlier Docker secrets are gone.
 
-``wait`` names them once the rotation is complete. By then no spec shows which versions services
-had, and a Docker secret may be gone: it was pruned, or an alias has taken its name.
+``replaces`` lists the versions whose values a rotation takes out of use. ``wait`` names them once
+the rotation is complete. By then no spec shows which versions services had, and a Docker secret may
+be gone: it was pruned, or an alias has taken its name.
+
+``since`` links a version to the rotation that introduced its content. A write to another field of
+the path creates a version with the same bytes, and ``wait`` must still confirm the earlier
+rotation.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from dataclasses import astuple, dataclass
+from dataclasses import asdict, astuple, dataclass
 
 from bridge.errors import PARSE_ERRORS
+from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.labels import none_if_damaged
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,3 +48,35 @@ def read_replaced_versions(text: str) -> tuple[ReplacedVersion, ...]:
         )
     except PARSE_ERRORS:
         return ()
+
+
+@dataclass(frozen=True, slots=True)
+class ContentOrigin:
+    """The first of several consecutive versions that have the same value.
+
+    Attributes:
+        created: Vault's ``created_time`` of that version.
+        rotated: Whether that version is known to have replaced a different value.
+        through: The number of the last version with this value that was mirrored before the
+            rotation to the value was confirmed. Later versions do not belong to that rotation. None
+            if an older bridge wrote the label.
+    """
+
+    version: int
+    created: str
+    rotated: bool = False
+    through: int | None = None
+
+    def write(self) -> str:
+        """Serialise this record for a version's label ``since``."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    @none_if_damaged
+    def read(cls, text: str) -> ContentOrigin:
+        """Parse a version's label ``since``; return None if it is empty or damaged."""
+        label = json.loads(text)
+        parse_nanoseconds(label["created"])
+        rotated = label.get("rotated") is True
+        through = None if label.get("through") is None else int(label["through"])
+        return cls(int(label["version"]), label["created"], rotated, through)

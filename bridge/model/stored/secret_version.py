@@ -15,10 +15,8 @@ from weakref import WeakValueDictionary
 
 from bridge.model.content.public_keys import KeysByFile, read_keys
 from bridge.model.stored.alias import read_former_aliases
-from bridge.model.stored.content_dates import ContentDates
-from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.docker_secret import DockerSecret, StoredFile, read_extra_files
-from bridge.model.stored.field_record import FieldRecord
 from bridge.model.stored.leased import Leased, lease_digest
 from bridge.model.stored.marks import (
     FAILURE_CAUSES,
@@ -28,10 +26,10 @@ from bridge.model.stored.marks import (
     RetriesWithoutVerdict,
     RollRecord,
     StaleDeploy,
+    UnconfirmedServices,
 )
-from bridge.model.stored.replaced import ReplacedVersion, read_replaced_versions
+from bridge.model.stored.replaced import ContentOrigin, ReplacedVersion, read_replaced_versions
 from bridge.model.stored.requests import OperatorRequest, RotationRequest
-from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import Deletion
 from bridge.model.versions.labels import (

@@ -35,8 +35,7 @@ from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.stored.vault_reads import VaultRead
 from bridge.model.stored.vault_requests import RequestLog
 from bridge.model.swarm.health import Health, health_from
-from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.placement import Unschedulable, why_unschedulable
+from bridge.model.swarm.placement import Node, Unschedulable, why_unschedulable
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX

@@ -10,8 +10,8 @@ from bridge.decide.credentials.deadlines import (
     OBSTACLE_NO_SUCCESSOR,
     ReplacementObstacle,
     credential_deadlines,
+    plan_expiry_alarms,
 )
-from bridge.decide.credentials.expiry import plan_expiry_alarms
 from bridge.decide.credentials.generations import generations_by_name
 from bridge.decide.credentials.lifetimes import Lifetime
 from bridge.decide.credentials.stage import Generation, GenerationStage

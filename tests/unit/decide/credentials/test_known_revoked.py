@@ -13,7 +13,7 @@ from bridge.decide.status.advice import advice_for_unconfirmed_users
 from bridge.evidence.invalidation import credential_validity_fields
 from bridge.model.cycle.actions import CredentialStep
 from bridge.model.reasons import Reason
-from bridge.model.stored.user_location import (
+from bridge.model.stored.leased import (
     UNCONFIRMED_USERS,
     UserLocation,
     read_unconfirmed_users,

@@ -9,7 +9,7 @@ import pytest
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from tests.unit.decide.credentials.revocation_site import DB, ENDINGS, Site, request_rotation
 
 RIGHT = UserLocation("old", "shop", "shop")

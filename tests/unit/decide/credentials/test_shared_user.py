@@ -10,7 +10,7 @@ from bridge.errors import Exit
 from bridge.model.cycle.actions import TendGeneration
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Level
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import StaticDocument
 from bridge.report.next_step import next_step

@@ -4,7 +4,7 @@ import pytest
 
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.reasons import Reason
-from bridge.model.stored.restarts import read_restarts
+from bridge.model.stored.outages import read_restarts
 from bridge.model.text.times import timestamp
 from bridge.report.next_step import next_step
 from tests.support.fakes import FLAWED, Failing

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.model.stored.field_record import FieldRecord
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.replaced import ReplacedVersion
 
 OLD, NEW = "2026-01-01T00:00:00Z", "2026-06-01T00:00:00Z"

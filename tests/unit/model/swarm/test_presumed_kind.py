@@ -8,8 +8,7 @@ from math import inf
 import pytest
 
 from bridge.model.configuration.desired import ServiceKind, ServiceRule
-from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
-from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, UnconfirmedServices
 from bridge.model.swarm.service_kinds import kind_unknown_until, with_service_kinds
 from bridge.model.text.times import timestamp
 from tests.support.builders import NOW, document, secret_of, service_of, task_of, world_of

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.swarm.reboots import task_ids_lost_in_reboot
+from bridge.model.swarm.finished_tasks import task_ids_lost_in_reboot
 from bridge.model.swarm.service import Task
 
 
