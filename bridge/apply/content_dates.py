@@ -10,9 +10,8 @@ from dataclasses import replace
 
 from bridge.apply.contents import ContentComparer, FileContents
 from bridge.model.cycle.actions import CreateSecret
-from bridge.model.stored.content_dates import ContentDates
+from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.docker_secret import StoredFile
-from bridge.model.stored.field_record import FieldRecord
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import REMADE
 

@@ -16,7 +16,7 @@ from bridge.errors import VaultError, VaultRefused
 from bridge.model.content.fields import fields_as_strings
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import CreateSecret
-from bridge.model.stored.field_record import FieldRecord
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 

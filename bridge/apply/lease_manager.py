@@ -44,9 +44,15 @@ from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import Leased, custody_token_metadata, user_label
+from bridge.model.stored.leased import (
+    USER_LOCATION,
+    Leased,
+    UserLocation,
+    custody_token_metadata,
+    user_label,
+    user_location_label,
+)
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
-from bridge.model.stored.user_location import USER_LOCATION, UserLocation, user_location_label
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.versions.labels import RETIRING, VersionOrigin, identity_labels, origin_of

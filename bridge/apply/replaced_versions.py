@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from bridge.apply.contents import ContentComparer, FileContents
 from bridge.model.cycle.actions import CreateSecret
-from bridge.model.stored.content_origin import ContentOrigin
-from bridge.model.stored.replaced import ReplacedVersion
+from bridge.model.stored.replaced import ContentOrigin, ReplacedVersion
 
 
 def versions_replaced_by(

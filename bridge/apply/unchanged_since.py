@@ -13,7 +13,7 @@ from bridge.apply.version_reader import ReadVersion
 from bridge.errors import ContentRefused, VaultError
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import CreateSecret
-from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 

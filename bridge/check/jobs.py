@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
-from bridge.decide.services.unknown_kind import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired, DesiredSecret, Rollout
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_kinds import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 

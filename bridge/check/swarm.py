@@ -48,7 +48,7 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.fingerprint import TEMPLATE_HASH_KEY
-from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import Node
 from bridge.model.swarm.restart_risks import writable_mounts
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption

@@ -29,7 +29,7 @@ from bridge.errors import Exit
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
-from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import Node
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import (

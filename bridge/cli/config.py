@@ -195,8 +195,8 @@ def _external_secret_yaml_line(key: str, name: str, stack: Stack) -> str:
 
 def _read_running_stack(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
-    from bridge.decide.services.unknown_kind import may_need_kind_setting
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+    from bridge.model.swarm.service_kinds import may_need_kind_setting
     from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
     from bridge.setup.convert import running_stack, stack_of

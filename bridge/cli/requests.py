@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from bridge.model.configuration.desired import Desired
     from bridge.model.configuration.settings import DockerSettings
     from bridge.model.cycle.plan import Plan
-    from bridge.model.stored.user_location import UnconfirmedUser
+    from bridge.model.stored.leased import UnconfirmedUser
     from bridge.operate.requests import Operator
     from bridge.servers.swarm import Swarm
 

@@ -35,8 +35,8 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import ADVANCING, Reason
+from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
-from bridge.model.stored.user_location import UnconfirmedUser
 from bridge.model.swarm.view import SwarmView
 from bridge.model.wait_until import WaitUntil
 from bridge.observe.swarm.read import read_swarm_view

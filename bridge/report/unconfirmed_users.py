@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bridge.decide.status.advice import advice_for_unconfirmed_users
 from bridge.model.advice.sentences import format_steps
-from bridge.model.stored.user_location import UnconfirmedUser
+from bridge.model.stored.leased import UnconfirmedUser
 
 
 def unconfirmed_users_warning(users: Sequence[UnconfirmedUser]) -> str:

@@ -14,7 +14,6 @@ from dataclasses import field as made_by
 from functools import partial
 from typing import Any
 
-from bridge.decide.services.unknown_kind import steps_to_declare_kind
 from bridge.encode.yaml import dump
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.advice.sentences import format_steps
@@ -23,6 +22,7 @@ from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import STACK_LABEL, Reference, short_target
+from bridge.model.swarm.service_kinds import steps_to_declare_kind
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.labels import INSTANCE

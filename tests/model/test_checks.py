@@ -88,7 +88,7 @@ def test_the_alarm_stays_on_after_the_expiry_and_services_recover(danger):
 @pytest.mark.parametrize("danger", DANGERS)
 def test_a_missing_alarm_is_noticed(danger):
     model = at_rest(ACTIONS, longest=120.0)
-    silenced = patch("bridge.decide.credentials.expiry._expiry_alarm_holds", return_value=())
+    silenced = patch("bridge.decide.credentials.deadlines._expiry_alarm_holds", return_value=())
     with silenced, pytest.raises(AssertionError, match="without an alarm"):
         DANGERS[danger](model)
 

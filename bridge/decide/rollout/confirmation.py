@@ -22,9 +22,6 @@ from math import inf
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.services.unknown_kind import (
-    steps_to_declare_kind,
-)
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import may_be_in_crash_loop
 from bridge.model.advice.step import Command, Step, Steps, Write
@@ -33,10 +30,14 @@ from bridge.model.configuration.desired import ServiceKind
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import UnconfirmedServices
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from bridge.model.swarm.service_kinds import has_yet_to_confirm_version, kind_unknown_until
+from bridge.model.swarm.service_kinds import (
+    has_yet_to_confirm_version,
+    kind_unknown_until,
+    steps_to_declare_kind,
+)
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import UNCONFIRMED
 

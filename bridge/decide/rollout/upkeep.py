@@ -47,9 +47,8 @@ from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import labels_with_engine_errors_masked
+from bridge.model.stored.marks import UnconfirmedServices, labels_with_engine_errors_masked
 from bridge.model.stored.requests import APPROVED, RequestCommand
-from bridge.model.stored.unconfirmed import UnconfirmedServices
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import GOOD, OPERATOR_REQUEST, REFUSED, UNCONFIRMED

@@ -18,7 +18,7 @@ from bridge.model.advice.table import (
 from bridge.model.cycle.conditions import Condition, UnrevokedCredential
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Owner, Reason
-from bridge.model.stored.user_location import UnconfirmedUser
+from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.text.statements import Dialect
 
 _MAX_SERVICES_WITH_STEPS = 5

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import earliest_credential_expiry, has_lost_credential
+from bridge.decide.credentials.deadlines import earliest_credential_expiry, has_lost_credential
 from bridge.decide.status.advice_facts import why_new_content_is_refused
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.status_row import StatusRow

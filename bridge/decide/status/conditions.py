@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.expiry import lease_conditions_of_removed_entry
+from bridge.decide.credentials.deadlines import lease_conditions_of_removed_entry
 from bridge.decide.status.advice_facts import (
     NO_ADVICE,
     advice_facts,
@@ -23,7 +23,7 @@ from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.lost_tasks import outdated_tasks_on_down_nodes, with_lost_task_warning
 from bridge.decide.status.services import service_condition
 from bridge.decide.status.status_row import StatusRow
-from bridge.decide.versions.overdue import oldest_running_content_date, oldest_running_version
+from bridge.decide.versions.content_age import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration

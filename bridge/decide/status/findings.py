@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
-from bridge.decide.credentials.expiry import finding_for_expiry_alarm
+from bridge.decide.credentials.deadlines import finding_for_expiry_alarm
 from bridge.decide.inputs.trees import is_about_empty_tree
 from bridge.decide.status.refusals import (
     hold_for_refused_write,

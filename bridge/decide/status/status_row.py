@@ -9,12 +9,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.context import Context
-from bridge.decide.credentials.deadlines import CredentialDeadline
-from bridge.decide.credentials.expiry import has_lost_credential
+from bridge.decide.credentials.deadlines import CredentialDeadline, has_lost_credential
 from bridge.decide.rollout.reporting.unrepaired import may_delay_update_for_long
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.status.lockouts import invalid_credential_of_service, is_broken_until_updated
-from bridge.decide.versions.overdue import MaxAgeDeadline
+from bridge.decide.versions.content_age import MaxAgeDeadline
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Hold, LeaseCondition

@@ -6,8 +6,8 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context, backoffs_of
-from bridge.decide.credentials.deadlines import CredentialDeadline
-from bridge.decide.credentials.expiry import (
+from bridge.decide.credentials.deadlines import (
+    CredentialDeadline,
     services_at_risk_in_vault_outage,
     with_expiry_added_to_outage_message,
 )
@@ -30,11 +30,11 @@ from bridge.decide.status.status_row import (
 )
 from bridge.decide.status.vault_errors import vault_errors_to_publish
 from bridge.decide.versions.choose import VersionDecision
+from bridge.decide.versions.content_age import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.notices import (
     content_change_notices,
     damaged_first_value_warnings,
 )
-from bridge.decide.versions.overdue import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold

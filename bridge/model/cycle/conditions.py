@@ -11,7 +11,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, ReasonFamily, State
-from bridge.model.stored.user_location import UnconfirmedUser
+from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
 

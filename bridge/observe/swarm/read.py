@@ -43,6 +43,8 @@ from bridge.model.swarm.fingerprint import (
     template_hashes_by_engine,
 )
 from bridge.model.swarm.finished_tasks import (
+    may_be_lost_in_reboot,
+    task_ids_lost_in_reboot,
     with_completed_services_marked,
     with_finish_times_corrected,
     with_global_task_counts,
@@ -54,8 +56,7 @@ from bridge.model.swarm.health_check import (
     seconds_until_health_check_fails,
     start_period,
 )
-from bridge.model.swarm.nodes import Node
-from bridge.model.swarm.reboots import may_be_lost_in_reboot, task_ids_lost_in_reboot
+from bridge.model.swarm.placement import Node
 from bridge.model.swarm.restart_risks import restart_risks_of
 from bridge.model.swarm.service import (
     CRONJOB_LABEL,

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from bridge.decide.services.unknown_kind import must_wait_until_version_is_confirmed
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.use import (
     has_service_run_version,
@@ -27,6 +26,7 @@ from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
+from bridge.model.swarm.service_kinds import must_wait_until_version_is_confirmed
 from bridge.model.swarm.view import SwarmView
 from bridge.report.vault_status.documents import Certificate, FormerValueState
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from bridge.model.stored.field_record import FieldRecord
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView

@@ -6,9 +6,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message, steps_to_run_job
-from bridge.decide.services.unknown_kind import (
-    steps_to_declare_kind,
-)
 from bridge.decide.status.advice import advice_steps_for
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.choose import unparsed_object_holds
@@ -25,6 +22,9 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task
+from bridge.model.swarm.service_kinds import (
+    steps_to_declare_kind,
+)
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp

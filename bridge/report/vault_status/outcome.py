@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.model.reasons import Reason
-from bridge.model.stored.field_record import FieldRecord
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.text.times import parse_seconds
 from bridge.report.vault_status.documents import (

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from bridge.model.text.statements import revocation_of
 
 _MONGODB_DEFAULT = "admin"

@@ -12,7 +12,7 @@ from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from bridge.model.text.statements import (
     Dialect,
     revocation_of,

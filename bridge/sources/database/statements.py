@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from bridge.model.text.statements import Dialect, Revocation
 from bridge.model.versions.source import Source
 

@@ -14,7 +14,7 @@ from bridge.keys.values import Duration, VaultPath
 from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.stored.user_location import UserLocation
+from bridge.model.stored.leased import UserLocation
 from bridge.model.text.statements import Revocation
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument

@@ -18,7 +18,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.user_location import UnconfirmedUser
+from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.wait_until import WaitUntil
 from bridge.operate import follow as follow_wish
 from bridge.operate import requests

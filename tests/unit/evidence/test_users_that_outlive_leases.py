@@ -6,8 +6,7 @@ from bridge.decide.credentials.stage import lease_action
 from bridge.evidence.invalidation import credential_validity_fields, leases_failing_revocation
 from bridge.model.cycle.actions import Annotate, CredentialStep, MintGeneration
 from bridge.model.reasons import Reason
-from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.user_location import USER_LEFT
+from bridge.model.stored.leased import USER_LEFT, GenerationView, Gone
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import RETIRING
 from tests.support.builders import (

@@ -26,13 +26,16 @@ from bridge.decide.rollout.judging.reverted import judge_reverted_rollouts
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations import placement
-from bridge.decide.services.bake import short_bake_of
 from bridge.decide.services.hung import (
     did_normal_worker_exit_stop_update,
     is_paused_without_failure,
     wake_updater_action,
 )
-from bridge.decide.services.observed import observe_service, why_bridge_task_cannot_log_in
+from bridge.decide.services.observed import (
+    observe_service,
+    short_bake_of,
+    why_bridge_task_cannot_log_in,
+)
 from bridge.decide.services.progress import (
     VANISHING_TASKS_MESSAGE,
     next_check_for_stopped_tasks_at,

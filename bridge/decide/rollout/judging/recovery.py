@@ -18,7 +18,6 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
-from bridge.decide.services.unknown_kind import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
@@ -28,6 +27,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause, RetriesWithoutVerdict
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED
+from bridge.model.swarm.service_kinds import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.text.times import parse_seconds, timestamp
 
 FIRST_TRY_DELAY, SHORT_TRY_DELAY, MAX_TRY_DELAY = 30.0, 60.0, 600.0

@@ -14,7 +14,7 @@ from itertools import pairwise
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.restarts import Restarts, read_restarts, write_restarts
+from bridge.model.stored.outages import Restarts, read_restarts, write_restarts
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD

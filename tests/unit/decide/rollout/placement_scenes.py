@@ -5,7 +5,7 @@ from dataclasses import replace
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.by_version import with_version_ids
-from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import Node
 from bridge.model.text.times import timestamp
 from bridge.model.versions import labels
 from tests.support.builders import (

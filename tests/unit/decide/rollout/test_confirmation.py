@@ -17,7 +17,7 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
-from bridge.model.stored.unconfirmed import UnconfirmedServices
+from bridge.model.stored.marks import UnconfirmedServices
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.report.status.guesses import guessed_worker_warnings
 from tests.support.fakes.cluster import HASTY

@@ -10,7 +10,7 @@ import pytest
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import leader_lease_config_name
-from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD

@@ -16,9 +16,9 @@ from bridge.model.configuration.desired import Content, Format, Grant, Tree
 from bridge.model.configuration.window import Window
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
-from bridge.model.stored.content_origin import ContentOrigin
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
+from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.stored.requests import Pause
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD, ROLL, SAME_BYTES, UNUSED

@@ -12,7 +12,7 @@ from bridge.cli.wait.follow import (
     wait_exit_code,
 )
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.stored.content_origin import ContentOrigin
+from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion

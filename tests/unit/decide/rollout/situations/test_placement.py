@@ -15,7 +15,7 @@ from bridge.model.stored.marks import (
     QuarantineCause,
     quarantine_label_name,
 )
-from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import Node
 from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions import labels
 from tests.support.builders import (

@@ -8,7 +8,7 @@ from bridge.guard import shown
 from bridge.model.cycle.actions import RollService
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import BlockedRollout, quarantine_label_name
-from bridge.model.swarm.nodes import Node
+from bridge.model.swarm.placement import Node
 from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions import labels
 from tests.support.builders import (
