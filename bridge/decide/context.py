@@ -38,7 +38,7 @@ class Context:
     now: float
     unmet: tuple[Hold, ...] = ()
 
-    @property
+    @cached_property
     def instance(self) -> str:
         """Name of this bridge's instance."""
         return self.desired.instance
@@ -109,7 +109,7 @@ class Context:
         """Return how a service is doing in this cycle."""
         return self.world.swarm.health_of(service, self.now)
 
-    @property
+    @cached_property
     def swarm(self) -> SwarmView:
         """The latest observation of the swarm."""
         return self.world.swarm

@@ -20,7 +20,7 @@ from dataclasses import replace
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.decision import Decision, each_action_in_own_chain
+from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import may_be_in_crash_loop
@@ -126,6 +126,9 @@ def plan_unconfirmed_labels_and_holds(
         written: Ids of the versions that are marked good in this cycle. Their ``unconfirmed`` label
             is written together with ``good``, so it is not written here.
     """
+    has_doubt = any(context.now < _time_when_service_kind_is_known(r) for r in rollouts)
+    if not has_doubt and not any(version.unconfirmed for version in target.all_versions):
+        return EMPTY_DECISION  # as for most secrets
     holds = list(_holds_for_removed_services(target, rollouts, context))
     wake: list[float] = []
     versions: dict[str, SecretVersion] = {}

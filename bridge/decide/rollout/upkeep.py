@@ -138,7 +138,8 @@ def _mask_secret_values_in_labels(target: SecretTarget, context: Context) -> Ite
     """
     for version in target.all_versions:
         secret = context.swarm.secret_by_id.get(version.id)
-        if secret and labels_with_engine_errors_masked(secret.labels):
+        may_quote_error = version.about or version.quarantined
+        if secret and may_quote_error and labels_with_engine_errors_masked(secret.labels):
             why = "a label quoted part of a value, which is now masked"
             yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why)
 

@@ -56,7 +56,7 @@ def build_condition(
     )
     services = tuple(
         service_condition(
-            service, stored, swarm, status=rollouts.get(service.name), lost_tasks=lost_tasks
+            service, stored, context, status=rollouts.get(service.name), lost_tasks=lost_tasks
         )
         for service in findings.services
     )

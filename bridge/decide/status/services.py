@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
 
+from bridge.decide.context import Context
 from bridge.decide.rollout.judging.records import last_rollout_event_at
 from bridge.decide.status.lost_tasks import with_lost_task_warning
 from bridge.decide.status.status_row import ServiceOfSecret
@@ -14,14 +15,13 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.version_name import VersionName
 
 
 def service_condition(
     service_row: ServiceOfSecret,
     versions: Sequence[SecretVersion],
-    swarm: SwarmView,
+    context: Context,
     *,
     status: RolloutStatus | None,
     lost_tasks: Iterable[Task],
@@ -32,16 +32,16 @@ def service_condition(
         lost_tasks: The tasks of any service that may run a former version on a lost node.
     """
     shown = top_ranked(service_row.findings)
-    service = swarm.service_by_name.get(service_row.name)
+    service = context.swarm.service_by_name.get(service_row.name)
     own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
-    reason, message = with_lost_task_warning(shown, own_lost_tasks, swarm)
+    reason, message = with_lost_task_warning(shown, own_lost_tasks, context.swarm)
     return ServiceCondition(
         name=service_row.name,
         version=service_row.version,
         state=shown.state,
         reason=reason,
         message=message,
-        tasks=_shown_task_counts(service_row, shown, service, versions, swarm) if service else None,
+        tasks=_task_counts(service_row, shown, service, versions, context) if service else None,
         changed=last_rollout_event_at(service, versions) if service else None,
         asked_by=service_row.asked_by,
         phase=status.phase if status else None,
@@ -53,19 +53,19 @@ def service_condition(
     )
 
 
-def _shown_task_counts(
+def _task_counts(
     service_row: ServiceOfSecret,
     shown: StatusFinding,
     service: Service,
     versions: Sequence[SecretVersion],
-    swarm: SwarmView,
+    context: Context,
 ) -> tuple[int, int]:
     """Return how many tasks run with the version in a service's spec, and how many should."""
     version_ids = service.secret_ids.intersection(version.id for version in versions)
     # A service on a hand-made secret has no version to count, and 0/2 would read as an outage.
     is_on_hand_made = shown.reason == Reason.HAND_MADE_IN_USE and service_row.version is None
-    tasks = swarm.tasks_by_service.get(service.id, ()) if version_ids or is_on_hand_made else ()
-    ready = sum(task.running and not task.lost and version_ids <= task.secret_ids for task in tasks)
+    running = context.health_of(service).running if version_ids or is_on_hand_made else ()
+    ready = sum(version_ids <= task.secret_ids for task in running)
     return _cached_task_count_pair(ready, service.desired_tasks)
 
 

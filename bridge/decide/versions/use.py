@@ -67,15 +67,19 @@ def _freed_fields_of(
     # A field that was freed stays so while the next rotation replaces another.
     if in_use and not (fields and version.unused):
         return None
-    replaced = replace(replaced, fields=fields, pending=tuple(in_use))
     if not fields:
         return replaced  # no record has their names
 
     gone = _fields_known_to_be_gone(version, newest, swarm).intersection(fields)
     if not gone:
-        return replace(replaced, is_compared=False)
+        return replace(replaced, fields=fields, pending=tuple(in_use), is_compared=False)
     kept = {*replaced.kept, *fields} - gone
-    return replace(replaced, fields=tuple(sorted(gone)), kept=tuple(sorted(kept)), is_compared=True)
+    return FreedFields(
+        fields=tuple(sorted(gone)),
+        kept=tuple(sorted(kept)),
+        pending=tuple(in_use),
+        is_compared=True,
+    )
 
 
 def _fields_known_to_be_gone(

@@ -494,7 +494,7 @@ class Task:
     @property
     def is_stranded_on_lost_node(self) -> bool:
         """Whether the task should stop, but its node is lost and will never report the stop."""
-        return self.should_stop and self.lost
+        return self.lost and self.should_stop
 
     @property
     def was_stopped_externally(self) -> bool:
