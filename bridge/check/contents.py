@@ -35,7 +35,7 @@ from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.stored.leased import split_content_and_lease
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
@@ -136,13 +136,13 @@ def _current_versions(
     view: VaultView, desired: Desired, now: float
 ) -> Iterator[tuple[Identity, SecretsByConfigKey]]:
     """Yield the current version of each versioned source, with the secrets built from it."""
+    by_source = group_by_key((secret.source, secret) for secret in desired.secrets)
     for source, document in view.paths.items():
-        secrets = {f"secrets.{s.name}": s for s in desired.secrets if s.source == source}
-        if isinstance(document, Unreadable) or source.leased or not secrets:
+        if isinstance(document, Unreadable) or source.leased or source not in by_source:
             continue
         _, current = source.current(document, now)
         if isinstance(current, Identity):
-            yield current, secrets
+            yield current, {f"secrets.{secret.name}": secret for secret in by_source[source]}
 
 
 def _check_field_names_of_version(

@@ -67,10 +67,11 @@ class YamlDocument:
         rest = location.partition(", ")[0]
         while rest and isinstance(data, dict):
             # A name may have dots in it.
-            names = [name for name in data if f"{rest}.".startswith(f"{name}.")]
-            if not names:
+            name = rest
+            while name and name not in data:
+                name = name.rpartition(".")[0]
+            if not name:
                 break
-            name = max(names, key=len)
             key.append(name)
             data, rest = data[name], rest.removeprefix(name).removeprefix(".")
         source, source_key = self.origin(tuple(key))
