@@ -89,7 +89,7 @@ def short_digest_suffix(*parts: str) -> str:
     It has only lower-case letters and digits, since Docker's names are case-insensitive.
     """
     digest = hashlib.sha256("\n".join(parts).encode()).digest()
-    return b32encode(digest).decode().lower()[:_SUFFIX_LENGTH]
+    return b32encode(digest[:_SUFFIX_LENGTH]).decode().lower()[:_SUFFIX_LENGTH]
 
 
 def is_named_like_hand_made_version(name: str, docker_name: str) -> bool:
