@@ -1,7 +1,9 @@
 """Measures the processor time of what users call, with few secrets and with many.
 
-Each path has three fields. The secrets take one field, all as files or all as JSON, in turn. Each
-service has ten of them and one that all share. Only the first service has a task.
+Each service has ten secrets of its own, and one that all share. Eight of the ten have a path with
+three fields, and take one field, all as JSON or all as files, in turn. The other two are a
+certificate and its key. Only the first service has a task. The first `sync` mirrors all secrets and
+gives them to the services; the other calls follow it.
 """
 
 from __future__ import annotations
@@ -11,7 +13,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from urllib.request import urlopen
 
@@ -19,6 +20,7 @@ from bridge.errors import Exit
 from tests.bench.figures import Figure, print_table
 from tests.bench.subject import Subject, cpu_seconds, sizes_and_subject, vault_as_init_writes
 from tests.support.lab import BridgeProcess, Lab
+from tests.support.pem import ISSUER, make_pair
 from tests.support.processes import RunDirectory, eventually, free_port
 from tests.support.swarm import PrivateSwarm
 from tests.support.vault import VaultServer
@@ -29,17 +31,21 @@ _TIMEOUT = 1800
 
 
 def _set_up(lab: Lab, size: int, port: int) -> None:
-    names = [f"s{number}" for number in range(size)]
-    with ThreadPoolExecutor(8) as pool:
-        list(pool.map(lambda name: lab.rotate(f"{name}/db", user=name, host="db"), names))
     lab.rotate("ca")
     services = [f"web{number}" for number in range(size // 10)]
     lab.secret("ca", {service: {} for service in services}, alias=True)
-    for number, name in enumerate(names):
-        form = _FORMS[number % len(_FORMS)]
-        lab.secret(name, {services[number // 10]: {}}, kv={"path": f"{name}/db"}, **form)
     for service in services:
+        for number in range(8):
+            name = f"{service}s{number}"
+            lab.rotate(f"{name}/db", user=name, host="db")
+            form = _FORMS[number % len(_FORMS)]
+            lab.secret(name, {service: {}}, kv={"path": f"{name}/db"}, **form)
+        pair = make_pair(service, ISSUER)
+        lab.vault.write(lab.mount, f"{service}/tls", cert=pair.cert, key=pair.key)
+        for half in ("cert", "key"):
+            lab.secret(service + half, {service: {}}, kv={"path": f"{service}/tls", "field": half})
         lab.service(service, replicas=int(service == services[0]))
+    lab.swarm.wait_running(lab.name(services[0]), 1)
     lab.settings(
         vault=vault_as_init_writes(lab) | {"max_rps": 1000},
         rollout={"bake": "1s", "max_in_flight": "100%", "start_with_one": False},
@@ -47,14 +53,15 @@ def _set_up(lab: Lab, size: int, port: int) -> None:
         http={"listen": f"127.0.0.1:{port}"},
         audit={"file": str(lab.folder / "audit.jsonl")},
     )
-    lab.sync(_TIMEOUT)
+    lab.write_config()
 
 
-def _command(lab: Lab, subject: Subject, *arguments: str) -> float:
-    """Return the processor seconds of a command."""
+def _command(lab: Lab, subject: Subject, title: str, *arguments: str) -> float:
+    """Return the processor seconds of a command; ``title`` names its profile."""
     profile = []
     if subject.profiles:
-        profile = ["-m", "cProfile", "-o", str(subject.profiles.resolve() / f"{arguments[0]}.prof")]
+        subject.profiles.mkdir(parents=True, exist_ok=True)
+        profile = ["-m", "cProfile", "-o", str(subject.profiles.resolve() / f"{title}.prof")]
     vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
     with subprocess.Popen(
         [sys.executable, "-P", *profile, "-m", "bridge", "-c", str(lab.config), *arguments],
@@ -88,24 +95,28 @@ def measure(size: int, subject: Subject) -> dict[str, float]:
         vault.start()
         lab, port = Lab(directory.path, swarm, vault), free_port()  # its servers go as a whole
         _set_up(lab, size, port)
+        sync = "sync", f"--timeout={_TIMEOUT}s"
+        seconds = {"sync, the first": _command(lab, subject, f"first-sync-{size}", *sync)}
         with subject.running(lab) as bridge:
-            bridge.wait_for("leads")
-            seconds = {}
-            eventually(lambda: _is_quiet(bridge), _TIMEOUT)
+            bridge.wait_for("leads", _TIMEOUT)
+            eventually(lambda: _is_quiet(lab, bridge), _TIMEOUT)
             for route in ("/", "/metrics"):
-                with subject.profile(bridge, route.strip("/") or "page"):
+                with subject.profile(bridge, f"{route.strip('/') or 'page'}-{size}"):
                     seconds[route] = _request(bridge, f"http://127.0.0.1:{port}{route}")
             for name in ("wait", "status", "plan", "check", "list", "evidence"):
-                path = [f"{lab.mount}/s0/db"] if name == "wait" else []
-                seconds[name] = _command(lab, subject, name, *path)
+                path = [f"{lab.mount}/web0s0/db"] if name == "wait" else []
+                seconds[name] = _command(lab, subject, f"{name}-{size}", name, *path)
             assert bridge.stop() == 0
-        return seconds | {"sync": _command(lab, subject, "sync")}
+        return seconds | {"sync": _command(lab, subject, f"sync-{size}", *sync)}
 
 
-def _is_quiet(bridge: BridgeProcess) -> bool:
-    before = cpu_seconds(bridge.process.pid)
+def _is_quiet(lab: Lab, bridge: BridgeProcess) -> bool:
+    """Return whether the log rests, and Vault has the whole status. The polls never rest."""
+    lines = len(bridge.lines())
     time.sleep(3)
-    return cpu_seconds(bridge.process.pid) - before < 0.15
+    heartbeat = lab.vault.get(f"{lab.mount}/data/bridge-status/{lab.name('bridge')}/bridge")["data"]
+    is_whole = heartbeat["state"] == "Running" and heartbeat["pages"] and not heartbeat["outdated"]
+    return bool(is_whole) and len(bridge.lines()) == lines
 
 
 def all_figures(sizes: Sequence[int], subject: Subject) -> Iterator[Figure]:

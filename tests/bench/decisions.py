@@ -14,7 +14,7 @@ from dataclasses import astuple
 from pathlib import Path
 from statistics import median
 
-from tests.bench.figures import RELEASES, ROOT, Figure, checkout, print_table
+from tests.bench.figures import LAST_RELEASE, ROOT, Figure, checkout, print_table
 from tests.bench.large import Size
 
 SIZES = {300: Size(300, 100, 15), 1000: Size(1000, 300, 16), 3000: Size(3000, 1000, 15)}
@@ -91,7 +91,7 @@ def all_figures(sizes: Sequence[Size], rounds: int, commit: str) -> Iterator[Fig
 
     for size in sizes:
         deciding = ours[size].deciding
-        yield _figure(f"decide, {size}", deciding, f"at {commit}", theirs[size].deciding, limit=1.1)
+        yield _figure(f"decide, {size}", deciding, f"at {commit}", theirs[size].deciding, limit=1)
         yield _figure(f"remember, {size}", ours[size].remembering, "to decide", deciding, limit=0.2)
     small, large = sizes[0], sizes[-1]
     if small != large:
@@ -110,7 +110,7 @@ def main() -> None:
     parser.add_argument("--sizes", type=int, nargs="+", choices=SIZES, default=SIZES)
     parser.add_argument("--rounds", type=int, default=ROUNDS)
     parser.add_argument(
-        "--against", default=RELEASES["0.4.0"], metavar="COMMIT", help="default: 0.4.0"
+        "--against", default=LAST_RELEASE, metavar="COMMIT", help="default: the last release"
     )
     given = parser.parse_args()
     sizes = [SIZES[secrets] for secrets in sorted(set(given.sizes))]

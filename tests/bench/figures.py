@@ -12,11 +12,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from tests.compatibility.commits import COMMITS
+
 ROOT = Path(__file__).parents[2]
 _TICKS = os.sysconf("SC_CLK_TCK")
 
-RELEASES = {"0.4.0": "7691b012", "0.6.0": "be3f39d9"}
-"""The commits of the releases that serve as controls."""
+LAST_RELEASE = COMMITS[-1]
+"""The commit of the release that serves as the control."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

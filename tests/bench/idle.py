@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bridge.decide.next_cycle.cadence import MAX_FULL_DECISION_INTERVAL
-from tests.bench.figures import RELEASES, ROOT, Child, Figure, checkout, print_table
+from tests.bench.figures import LAST_RELEASE, ROOT, Child, Figure, checkout, print_table
 from tests.bench.stubs import EngineStub, VaultStub, configuration
 
 START = 90.0
@@ -51,20 +51,28 @@ def _bridge(tree: Path, paths: int) -> Iterator[Child]:
             child.stop()
 
 
-def idle_minute(paths: int, commit: str) -> Iterator[Figure]:
+def idle_minute(paths: int, commit: str, seconds: float) -> Iterator[Figure]:
     """Measure both bridges at the same time, so that they meet the same load."""
     with checkout(commit) as earlier, _bridge(earlier, paths) as old, _bridge(ROOT, paths) as new:
         time.sleep(START)
         old_before, new_before = old.cpu, new.cpu
-        time.sleep(MAX_FULL_DECISION_INTERVAL)
-        minutes = MAX_FULL_DECISION_INTERVAL / 60
+        time.sleep(seconds)
+        minutes = seconds / 60
         yield Figure(
             what=f"an idle minute, {paths} paths",
             ours=(new.cpu - new_before) / minutes,
             unit="CPU-s",
-            limit=0.333,
+            limit=1,
             control=f"at {commit}",
             theirs=(old.cpu - old_before) / minutes,
+        )
+        yield Figure(
+            what=f"memory, {paths} paths",
+            ours=new.memory,
+            unit="MiB",
+            limit=1,
+            control=f"at {commit}",
+            theirs=old.memory,
         )
 
 
@@ -72,11 +80,12 @@ def main() -> None:
     """Measure, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--paths", type=int, default=5000)
+    parser.add_argument("--seconds", type=float, default=MAX_FULL_DECISION_INTERVAL)
     parser.add_argument(
-        "--against", default=RELEASES["0.6.0"], metavar="COMMIT", help="default: 0.6.0"
+        "--against", default=LAST_RELEASE, metavar="COMMIT", help="default: the last release"
     )
     given = parser.parse_args()
-    print_table(idle_minute(given.paths, given.against))
+    print_table(idle_minute(given.paths, given.against, given.seconds))
 
 
 if __name__ == "__main__":

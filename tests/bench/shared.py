@@ -6,26 +6,30 @@ The set-up is that of ``bulk``, but two services have a task.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 
 from tests.bench.bulk import Options, measure
 from tests.bench.figures import Figure, print_table
 from tests.bench.subject import Subject, sizes_and_subject
 
-SIZES = (100, 400)
+SIZES = (60, 400)
 
 
 def all_figures(sizes: Sequence[int] = SIZES, subject: Subject | None = None) -> Iterator[Figure]:
     """Measure each size with the shared secret, and without."""
     without = Options(subject=subject or Subject(), running=2)
     for size in sizes:
-        control = measure(size, without, ["one"])
-        results = measure(size, replace(without, shared=True), ["one"])
+        with ThreadPoolExecutor() as pool:  # at the same time, so that both meet the same load
+            control, results = pool.map(
+                partial(measure, size, measures=["one"]), (without, replace(without, shared=True))
+            )
         yield Figure(
             what=f"one rotation, {size} services share a secret",
             ours=results["one"],
             unit="CPU-s",
-            limit=1.5,
+            limit=1.1,
             control="without that secret",
             theirs=control["one"],
         )

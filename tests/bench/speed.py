@@ -13,7 +13,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from bridge.model.text.times import parse_nanoseconds
-from tests.bench.figures import RELEASES, ROOT, Figure, checkout, least_cpu, print_table
+from tests.bench.figures import LAST_RELEASE, ROOT, Figure, checkout, least_cpu, print_table
 from tests.bench.scale import HVAC_LOOP
 from tests.bench.stubs import EngineStub, VaultStub, configuration
 from tests.bench.subject import Subject, cpu_seconds, vault_as_init_writes
@@ -252,9 +252,9 @@ def triggered() -> Iterator[Figure]:
 
 
 def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
-    """Measure a ``sync`` with nothing to do, that of 0.6.0 and a bare loop, all over stubs."""
+    """Measure a ``sync`` with nothing to do, the last release's and a bare loop, over stubs."""
     with (
-        checkout(RELEASES["0.6.0"]) as earlier,
+        checkout(LAST_RELEASE) as earlier,
         TemporaryDirectory() as folder,
         closing(VaultStub(paths)) as vault,
         closing(EngineStub(Path(folder, "engine.sock"), paths, services)),
@@ -277,7 +277,10 @@ def sync(paths: int = 400, services: int = 60) -> Iterator[Figure]:
                 ours.append(least_cpu(1, *command))
                 released.append(least_cpu(1, *command, tree=earlier))
                 loop.append(least_cpu(1, "-c", HVAC_LOOP, vault.address, str(paths), "1", "/db"))
-            for control, theirs, limit in (("a bare hvac loop", loop, 2), ("0.6.0", released, 1)):
+            for control, theirs, limit in (
+                ("a bare hvac loop", loop, 2),
+                (LAST_RELEASE, released, 1),
+            ):
                 yield Figure(
                     what=f"idle `sync`, {paths}/{services}, max_rps {max_rps}",
                     ours=min(ours),
