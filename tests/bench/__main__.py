@@ -15,6 +15,7 @@ PARTS = {
     "growth": "memory over many cycles; without servers",
     "evidence": "a report of many rotations; without servers",
     "rest": "requests and processor time at rest",
+    "audit": "the size of a poll in Vault's audit log",
     "speed": "the time from a write to the updated spec, and the cost of polls",
     "bulk": "rotations in a large swarm",
     "shared": "a rotation beside a secret that all services share",
