@@ -169,9 +169,9 @@ def test_the_key_waits_for_a_canary_that_has_only_the_certificate(path):
     assert_renewed(proxy, pair(NEW))
 
 
-@pytest.mark.parametrize(("path", "action"), [("", "rollback"), ("tls", "pause")])
-def test_the_pair_is_tried_as_one_after_a_mistyped_password(path, action):
-    proxy = Proxy(path=path, action=action, **pair(OLD, password="old"))
+@pytest.mark.parametrize("action", ["rollback", "pause"])
+def test_the_pair_is_tried_as_one_after_a_mistyped_password(action):
+    proxy = Proxy(action=action, **pair(OLD, password="old"))
     proxy.renew(**pair(NEW, password=POISON))
     assert proxy.files() == pair(NEW, password="old")
     assert proxy.condition("password").reason == Reason.ROLL_FAILED
@@ -187,7 +187,7 @@ def test_a_pair_that_fails_goes_back_as_one():
 
 
 def test_vault_is_sealed_between_the_two_reads():
-    proxy = Proxy(path="tls", **pair(OLD))
+    proxy = Proxy(**pair(OLD))
     read = proxy.vault.read_version
 
     def read_and_seal(*arguments):
