@@ -85,6 +85,7 @@ SLOW_UNIT_TESTS = frozenset(
         "config/test_reading_growth.py",
         "test_growth.py",
         # Each case runs whole cycles, which cover the branches of the rule.
+        "decide/rollout/test_units.py",
         "decide/versions/test_pairs.py",
         # They start the program again and again.
         "cli/test_completion.py",

@@ -9,6 +9,7 @@ Say that Vault has a new password, `db_v2`, and that `api` runs on `db_v1`.
    rollback is a change like any other.
 4. ``admitting`` holds the change if it must wait, as during a pause or until an earlier wave is
    done. ``exemptions.py`` lists the changes that need not wait, such as rollbacks.
+   ``units.py`` keeps the changes together that may work only together.
 5. ``scheduler.py`` orders the admitted updates, and sends as many as `max_in_flight` allows.
 6. ``reporting`` adds what is still wrong, such as a service without a task.
 

@@ -9,7 +9,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.rollout.admitting.admission import admit_changes
 from bridge.decide.rollout.admitting.deploys import coordinate_alias_switch
-from bridge.decide.rollout.admitting.pairs import hold_changes_that_break_pairs
 from bridge.decide.rollout.admitting.waves import hold_later_waves
 from bridge.decide.rollout.assessing.proof import partly_proved_version
 from bridge.decide.rollout.assessing.status import assess_service
@@ -38,6 +37,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import track_downtime
 from bridge.decide.rollout.situations.own_outage import track_outage_after_update
 from bridge.decide.rollout.situations.restarts import record_restarts
+from bridge.decide.rollout.units import hold_incomplete_units
 from bridge.decide.versions.aliases import AliasState, alias_state_of
 from bridge.decide.versions.choose import unparsed_service_hold
 from bridge.decide.versions.target import SecretTarget, missing_service_message
@@ -95,7 +95,7 @@ def plan_rollouts(
         report_failing_service_with_held_update(rollout)
     aliases = _coordinate_alias_switches(targets, users, context)
     for rollout in rollouts:
-        hold_changes_that_break_pairs(rollout)  # last, since any step may have held one half (I18)
+        hold_incomplete_units(rollout)  # last, since any step may have held part of a unit (I18)
     updates = Decision(chains=schedule_updates(rollouts, context))
     gap_marks = []
     for rollout in rollouts:
@@ -143,6 +143,8 @@ def _assess_services_and_admit_changes(
             users[name].append(rollout)
     admit_changes(rollouts, requested, context)
     hold_later_waves(rollouts, users, context)
+    for rollout in rollouts:
+        hold_incomplete_units(rollout)  # so that a whole unit falls back to its rollback
     return rollouts, users
 
 

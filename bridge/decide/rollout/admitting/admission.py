@@ -14,15 +14,11 @@ from collections.abc import Iterator, Sequence
 from bridge.decide.context import Context
 from bridge.decide.rollout.admitting.case import AdmissionInput, counts_towards_max_services
 from bridge.decide.rollout.admitting.gates import ADMISSION_GATES
-from bridge.decide.rollout.admitting.pairs import (
-    hold_changes_that_break_pairs,
-    without_holds_on_other_halves,
-)
 from bridge.decide.rollout.admitting.rules import ADMISSION_RULES
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.joint_retries import hold_to_retry_secrets_together
+from bridge.decide.rollout.units import hold_incomplete_units, without_turns_within_units
 from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
@@ -128,11 +124,11 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
 def _apply_gates_and_rules(case: AdmissionInput) -> None:
     rollout, context = case.rollout, case.context
     rollout.defer_changes(_first_gate_hold_for_each_change(case))
-    hold_changes_that_break_pairs(rollout)  # or others would wait for the turn of a lone half
+    hold_incomplete_units(rollout)  # or others would wait for the turn of a change that cannot go
     for rule in ADMISSION_RULES:
         if rollout.ready:
-            rollout.defer_changes(without_holds_on_other_halves(rollout, rule(case)))
-    rollout.defer_changes(hold_to_retry_secrets_together(rollout))
+            rollout.defer_changes(without_turns_within_units(rollout, rule(case)))
+    hold_incomplete_units(rollout)
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
     if next_window_opening(context.rollout.windows, context.now) is not None:

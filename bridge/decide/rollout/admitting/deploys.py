@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bridge.decide.rollout.admitting.pairs import without_holds_on_other_halves
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
@@ -23,6 +22,7 @@ from bridge.decide.rollout.situations.outlook import (
     are_new_tasks_unable_to_start,
     outlook_of,
 )
+from bridge.decide.rollout.units import without_turns_within_units
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     do_deploys_keep_tasks_from_starting,
@@ -149,7 +149,7 @@ def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
     others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
     held = (other for other in others if not is_exempt_from(Gate.SOLO_UPDATE, other))
     holds = (other.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for other in held)
-    rollout.defer_changes(without_holds_on_other_halves(rollout, holds))
+    rollout.defer_changes(without_turns_within_units(rollout, holds))
 
 
 def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:

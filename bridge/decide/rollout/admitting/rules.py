@@ -21,7 +21,6 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.joint_retries import with_secrets_of_same_retry_request
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
@@ -52,7 +51,6 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         for binding in rollout.ready
         if _replaces_possible_cause_of_failure(rollout, binding)
     }
-    cures = with_secrets_of_same_retry_request(cures, rollout)
     if _is_down_and_rollback_target_failed_too(rollout):
         return  # the rollback alone would fail again, and any waiting version may help
     if rollbacks:

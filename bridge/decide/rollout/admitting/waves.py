@@ -55,6 +55,22 @@ def waves_for(secret: DesiredSecret, desired: Desired) -> Waves:
     return desired.rollout.waves if secret.waves is None else secret.waves
 
 
+def have_opposite_waves(one: Binding, other: Binding, context: Context) -> bool:
+    """Return whether some service gets ``one`` after this service, and ``other`` before it.
+
+    If each of the two secrets waited for the other, neither service would ever be updated.
+    """
+    first, second = (waves_for(b.target.secret, context.desired) for b in (one, other))
+    if first == second or one.current is None:
+        return False
+    name = one.service.name
+    return any(
+        wave_index_of(service.name, first) > wave_index_of(name, first)
+        and wave_index_of(service.name, second) < wave_index_of(name, second)
+        for service in context.swarm.services_by_secret.get(one.current.id, ())
+    )
+
+
 def hold_later_waves(
     rollouts: Sequence[ServiceRollout],
     users: Mapping[str, Sequence[ServiceRollout]],

@@ -166,6 +166,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
             rollout.status, phase=phase, in_flight=_is_leaving_quarantined_version(rollout)
         )
 
+    verdict.set_aside_rest_of_failed_units(rollout)
     review.review_verdicts(rollout, status.phase)
     rollout.wake_updater = rollout.wake_updater or recovery.action_to_resume_paused_update(rollout)
 

@@ -179,6 +179,15 @@ class Binding:
             return None
         return self.wanted
 
+    def version_before(self, version: SecretVersion) -> SecretVersion | None:
+        """Return the version that ``version`` has replaced in the service, or would replace."""
+        if version != self.current:
+            return self.current
+        baseline_ids = version.baseline_ids(self.service.id)
+        if baseline_ids is None:  # a deploy has brought it
+            return self.target.good_version_before(version, self.service.id)
+        return next((v for v in self.target.all_versions if baseline_ids == {v.id}), None)
+
     def make_hold(
         self,
         reason: Reason,

@@ -2,6 +2,7 @@
 
 Say that one update gives `api` both `db_v2` and `tls_v5`, and its tasks crash. Either version may
 be the cause, so both become suspects. If `api` then crashes on `db_v2` alone, `db_v2` has failed.
+The versions of a unit count as one cause: see ``units.py``.
 
 ``VERDICT_RULES`` is read from the top, and the first match decides. A ``BlamelessVerdict`` lets the
 version be rolled out again, or leaves it in the spec. Any other verdict sets the version aside for
@@ -27,6 +28,7 @@ from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.recovery import steps_to_restart_if_swarm_gave_up
 from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.units import rest_of_failed_unit, unit_of
 from bridge.decide.services.hung import did_lost_node_stop_update
 from bridge.decide.services.unstarted import (
     STEPS_AFTER_SHORT_RUN,
@@ -76,6 +78,11 @@ class FailedUpdate:
     reverted: bool = False
     start_error: str = ""
     short_run: bool = field(default=False, kw_only=True)
+
+    def unit_of(self, version: SecretVersion) -> set[str]:
+        """Return the names of the secrets that share the verdict on a version, and its own."""
+        changes = (*self.rollout.status.changes, *self.changes)
+        return unit_of(self.rollout, version, (change.version for change in changes))
 
 
 def _was_node_lost(failure: FailedUpdate, _: SecretVersion) -> bool:
@@ -161,8 +168,9 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     )
     if not (never_baked or failed_before):
         return False
+    unit = failure.unit_of(version)
     for name, binding in rollout.bindings.items():
-        if name == version.secret or pause_of(rollout.context.swarm.pauses, name):
+        if name in unit or pause_of(rollout.context.swarm.pauses, name):
             continue
         if binding.swap or binding.has_invalid_credential or binding.credential_may_be_lost:
             return True
@@ -194,22 +202,25 @@ def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> b
 
 
 def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
-    others = (change.version for change in failure.changes if change.version.id != version.id)
+    unit = failure.unit_of(version)
+    others = (change.version for change in failure.changes if change.secret not in unit)
     return not all(_is_version_proven(failure, other) for other in others)
 
 
 def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Return whether another version in the service's spec may have caused the failure."""
     service_id = failure.rollout.service.id
+    unit = failure.unit_of(version)
+    failed_ids = {change.version.id for change in failure.changes}
     for other in failure.rollout.versions:
-        if other.id == version.id:
+        if other.secret in unit and (other.id in failed_ids or not failure.reverted):
             continue
         record = other.open_rollout_record(service_id)
         if service_id in other.quarantines:
             return True  # it is quarantined for this service
         if record and record.is_rollback:
             return True  # the credential that the service was rolled back to may have expired
-        if not record and other.secret == version.secret:
+        if not record and other.secret in unit:
             continue  # a stack deploy brought it, and the failed tasks did not have it
         if not (_is_version_proven(failure, other) or other.finished_rollout_to(service_id)):
             return True  # it has yet to bake
@@ -282,6 +293,31 @@ def judge_failed_update(failure: FailedUpdate) -> None:
                 _blame_service(failure, change)
             case _:
                 _report_and_quarantine_version(failure, version, outcome)
+
+
+def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
+    """Quarantine the versions that must be rolled back along with one that has failed.
+
+    A verdict covers a whole unit. But it may come from a service that has only a part of it, or the
+    bridge may have been killed between two labels.
+    """
+    service_id = rollout.service.id
+    for binding in rollout.bindings.values():
+        for version in rest_of_failed_unit(rollout, binding):
+            other = rollout.bindings[version.secret]
+            former = other.version_before(version)
+            if former is None or other.target.why_withheld(former):
+                continue  # it has no way back
+            if version.is_quarantined_for(service_id):
+                continue
+            rollout.reverted.add(version.secret)
+            if not any(note.secret_id == version.id for note in rollout.notes):
+                why = f"it moves together with {binding.name}: {binding.rollback_reason}"
+                mark = binding.current.quarantine_for(service_id) if binding.current else None
+                by = mark.by if mark else QuarantineCause.FAILURE
+                records.quarantine(
+                    rollout, version, by, why, undecided=by != QuarantineCause.FAILURE
+                )
 
 
 def _defer_verdict_until_credential_works(failure: FailedUpdate, version: SecretVersion) -> None:

@@ -18,7 +18,6 @@ from bridge.decide.rollout.situations.jobs import (
     steps_to_run_job,
     update_to_start_forced_job,
 )
-from bridge.decide.rollout.situations.joint_retries import steps_to_retry_secrets_together
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.situations.restarts import time_when_hidden_crash_loop_is_over
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
@@ -339,7 +338,7 @@ def report_quarantine(rollout: ServiceRollout, binding: Binding) -> None:
         message = _describe_failed_version(rollout, binding, newest)
         has_failed_here = service.id in newest.quarantine_messages(*FAILURE_CAUSES)
     is_undecided = recovery.is_retry_without_verdict(binding) and not newest.failed_service_ids
-    steps = steps_to_retry_secrets_together(rollout, binding.name)
+    steps = _steps_to_retry_secrets_together(rollout, binding.name)
     if is_undecided:
         message += f" {recovery.next_retry_message(rollout, binding)}."
         steps = recovery.steps_when_both_versions_fail(rollout, newest)
@@ -475,3 +474,29 @@ def _report_failed_operator_rollback(rollout: ServiceRollout, binding: Binding) 
             steps = (step_to_restore_former_version(target, service_id) or undo,)
         rank = Rank.VERSION_FAILED
         rollout.report(binding.name, State.DEGRADED, Reason.ROLL_FAILED, text, steps, rank=rank)
+
+
+def _steps_to_retry_secrets_together(rollout: ServiceRollout, name: str) -> Steps:
+    """Return the advice to retry, in one update, all versions that failed on the service.
+
+    Return no steps unless the secret ``name`` and at least one other have failed.
+    """
+    failed = []
+    for secret, binding in sorted(rollout.bindings.items()):
+        if binding.target.secret.leased or not binding.target.versions:
+            continue  # a failed generation is followed by a new one
+        newest = binding.target.versions[0]
+        has_failed = newest.is_quarantined_for(rollout.service.id, QuarantineCause.FAILURE)
+        if has_failed and not binding.target.why_withheld(newest):
+            failed.append(secret)
+    if name not in failed or len(failed) == 1:
+        return ()
+    see_why, *usual = USUAL_STEPS[Reason.ROLL_FAILED]
+    retry = Step(
+        "retry them in one update",
+        Command("retry", secrets=tuple(failed)),
+        when=f"{' and '.join(failed)} work only together, or the service is fixed",
+        then=True,
+    )
+    others = (replace(step, then=False) for step in usual if step.action != Command("retry"))
+    return see_why, retry, *others

@@ -1,0 +1,180 @@
+"""Units: the versions that may work only together, and so move as one in a service.
+
+Say that one write changes `db_user` and `db_password`. `api` gets both in one update, or neither.
+If it fails, both are set aside and rolled back. If a third version may be the cause, both have
+their try together. Versions are a unit if any of these ties them, directly or through others:
+
+- One write to Vault has changed them.
+- They are a certificate and its key.
+- An operator has named them in one `retry`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Mapping
+
+from bridge.decide.rollout.admitting.waves import have_opposite_waves
+from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
+from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.versions.pairs import files_of_service, holds_to_keep_pairs, split_pairs
+from bridge.decide.versions.writes import write_of, writes_between
+from bridge.model.advice.step import Shell, Step
+from bridge.model.cycle.conditions import Hold
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
+from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.secret_version import SecretVersion
+
+_Ties = Mapping[str, set[Hashable]]
+"""For each secret's name, the writes, pairs and requests that tie its change to others."""
+
+
+def unit_of(
+    rollout: ServiceRollout, version: SecretVersion, among: Iterable[SecretVersion]
+) -> set[str]:
+    """Return the names of the secrets whose versions are a unit with ``version``, and its own."""
+    ties = {each.secret: _ties_of(rollout, each) for each in (*among, version)}
+    return _tied_to({version.secret}, ties)
+
+
+def _ties_of(rollout: ServiceRollout, version: SecretVersion) -> set[Hashable]:
+    """Return the ties of a version that the service has, or is to get."""
+    binding, service = rollout.bindings[version.secret], rollout.service
+    ties: set[Hashable] = set()
+    request = version.pending_request_for(service.id)
+    if request and request.together:
+        ties.add(request.together)
+    if former := binding.version_before(version):
+        ties.update(writes_between(former, version, binding.target.all_versions))
+    if former and former.keys:
+        change = {binding.name: former if version == binding.current else version}
+        files = files_of_service(service, rollout.context.swarm)
+        ties.update(split.secrets for split in split_pairs(files, change))
+    return ties
+
+
+def _tied_to(names: set[str], ties: _Ties) -> set[str]:
+    shared = {tie for name in names for tie in ties.get(name, ())}
+    unit = names | {name for name, own in ties.items() if own & shared}
+    return unit if unit == names else _tied_to(unit, ties)
+
+
+def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
+    """Return the ties of the newer versions that the service lacks, even if it cannot get them."""
+    ties: dict[str, set[Hashable]] = {}
+    for name, binding in rollout.bindings.items():
+        target, due = binding.target, binding.wanted
+        if binding.is_rollback or due is None or not target.versions:
+            continue
+        newest = target.versions[0]
+        if not binding.swap and newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES):
+            due = newest
+        ties[name] = set() if due == binding.current else _ties_of(rollout, due)
+        if _is_next_write_kept_out(binding):
+            source, path_created, number = write_of(newest)
+            ties[name].add((source, path_created, number + 1))
+    return ties
+
+
+def _is_next_write_kept_out(binding: Binding) -> bool:
+    """Return whether Vault may have a new value that is not mirrored, as when that is damaged."""
+    hold = binding.target.hold
+    return hold is not None and hold.reason in (Reason.CONTENT_DAMAGED, *VAULT_UNAVAILABLE)
+
+
+def rest_of_failed_unit(rollout: ServiceRollout, binding: Binding) -> list[SecretVersion]:
+    """Return the versions that must follow one which is rolled back after a failure.
+
+    They came in the same update. An operator's rollback takes only what it names.
+    """
+    service_id, failed = rollout.service.id, binding.current
+    if not (binding.is_rollback and binding.swap and failed):
+        return []
+    mark = failed.quarantine_for(service_id)
+    if not (mark.by in FAILURE_CAUSES if mark else failed.failed_service_ids):
+        return []
+    update_of = {
+        v.secret: v.records[service_id].index for v in rollout.versions if service_id in v.records
+    }
+    others = [
+        version
+        for version in rollout.versions
+        if version != failed and update_of.get(version.secret) == update_of.get(failed.secret)
+    ]
+    unit = unit_of(rollout, failed, others)
+    return [version for version in others if version.secret in unit]
+
+
+def without_turns_within_units(rollout: ServiceRollout, holds: Iterable[Hold]) -> list[Hold]:
+    """Return the holds, except those that make a change take its turn after part of its unit."""
+    holds = list(holds)
+    turns = [hold for hold in holds if hold.reason in (Reason.WAITING_FOR_TURN, Reason.TRIED_ALONE)]
+    going = {binding.name for binding in rollout.ready} - {hold.secret for hold in holds}
+    if turns and going:
+        going = _tied_to(going, _ties_of_due_versions(rollout))
+    return [hold for hold in holds if hold not in turns or hold.secret not in going]
+
+
+def hold_incomplete_units(rollout: ServiceRollout) -> None:
+    """Hold each ready change that would break a pair (I18), or go without the rest of its unit."""
+    bindings, swarm = rollout.bindings, rollout.context.swarm
+    if any(binding.current and binding.current.keys for binding in rollout.ready):
+        pair_holds = holds_to_keep_pairs(
+            files_of_service(rollout.service, swarm),
+            {binding.name: binding.wanted for binding in rollout.ready},
+            upcoming={name: binding.wanted for name, binding in bindings.items() if binding.swap},
+            targets={name: binding.target for name, binding in bindings.items()},
+            holds=rollout.holds,
+            swarm=swarm,
+            service=rollout.service.name,
+        )
+        rollout.defer_changes(pair_holds)
+    if not 0 < len(rollout.ready) < len(bindings):
+        return
+    if holds := [*_hold_new_versions(rollout), *_hold_rollbacks(rollout)]:
+        rollout.defer_changes(holds)
+        hold_incomplete_units(rollout)  # an urgent change may be left as half of a pair
+
+
+def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:
+    ties = _ties_of_due_versions(rollout)
+    ready = {binding.name for binding in rollout.ready}
+    for binding in rollout.ready:
+        if is_exempt_from(Gate.BAKE, binding):
+            continue  # a change too urgent to wait for a bake does not wait here either
+        for name in sorted(_tied_to({binding.name}, ties) - ready):
+            if not have_opposite_waves(binding, rollout.bindings[name], rollout.context):
+                yield _hold_for_other_secret(rollout, binding, name, "its new version is set aside")
+
+
+def _hold_rollbacks(rollout: ServiceRollout) -> Iterator[Hold]:
+    ready = {binding.name for binding in rollout.ready}
+    for binding in rollout.ready:
+        for version in rest_of_failed_unit(rollout, binding):
+            if version.secret in ready or binding.damage:
+                continue
+            hold = _hold_for_other_secret(rollout, binding, version.secret, "it has no way back")
+            # Half a rollback may help a service that has failed, but would break one that works.
+            assert binding.current  # noqa: S101 - it is rolled back
+            if hold.waits or rollout.service.id not in binding.current.quarantines:
+                yield hold
+
+
+def _hold_for_other_secret(
+    rollout: ServiceRollout, binding: Binding, name: str, why_not_due: str
+) -> Hold:
+    """Return the hold of a change that waits for the secret ``name``, and says what holds that."""
+    message = f"it moves together with {name}"
+    if name in rollout.reverted:
+        return binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
+    causes = [hold for hold in rollout.holds if hold.secret == name]
+    causes += filter(None, [rollout.bindings[name].target.hold])
+    if causes and all(cause.waits for cause in causes):
+        # A failed service is rolled back during a wait for its turn, but not during these two.
+        is_brief = causes[0].reason in (Reason.LOOKING_AGAIN, Reason.WISHED)
+        reason = causes[0].reason if is_brief else Reason.WAITING_FOR_TURN
+        return binding.make_hold(reason, f"{message}: {causes[0].message}", waits=True)
+    why = next((cause.message for cause in causes if not cause.waits), why_not_due)
+    status = Shell(("vault-bridge", "status", name), only_shows=True)
+    steps = (Step(f"see what holds {name}", status),)
+    return binding.make_hold(Reason.WAITING_FOR_TURN, f"{message}: {why}", steps=steps)

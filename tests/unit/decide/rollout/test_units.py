@@ -1,0 +1,157 @@
+"""The fields that one write changes move as one in a service."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.model.configuration.desired import FileFields, Mapping
+from bridge.model.reasons import Reason, State
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.versions.labels import RETIRED
+from bridge.servers.label_writes import write_labels
+from tests.model.harness.operated import Operated, entry
+from tests.support.fakes import POISON
+
+OLD, NEW, TYPO = ["u1", "p1"], ["u2", "p2"], ["u2", POISON]
+
+
+class Login(Operated):
+    """``api`` has the fields ``user`` and ``pw`` of one path, and perhaps further secrets."""
+
+    def __init__(self, *more, action="pause", **paths):
+        fields = {"user": "u1", "pw": "p1", "token": "t1"}
+        secrets = entry("user", "db"), entry("pw", "db"), *more
+        super().__init__(*secrets, action=action, db=fields, **paths)
+
+    def settle(self):
+        self.seconds_pass(60, rest=6)
+
+    def reasons(self, *names):
+        return {self.condition(name).reason for name in names}
+
+
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+def test_a_typo_takes_both_fields_back_and_its_correction_brings_both(action):
+    bench = Login(action=action)
+    bench.rotate("db", user="u2", pw=POISON)
+    assert bench.specs == [OLD, TYPO, OLD]
+    assert bench.reasons("user", "pw") == {Reason.ROLL_FAILED}
+    assert "`vault-bridge retry pw user`" in bench.advice("user")
+
+    bench.run("retry user")
+    bench.settle()
+    assert bench.condition("user").state == State.HELD
+    assert "`vault-bridge status pw`" in bench.advice("user")
+
+    bench.rotate("db", pw="p2")
+    assert bench.specs == [OLD, TYPO, OLD, NEW]
+
+
+def test_both_have_one_try_together_if_a_third_secret_may_be_the_cause():
+    bench = Login(entry("key"), key={"key": "k1"})
+    bench.vault.put("key", {"key": POISON})
+    bench.rotate("db", user="u2", pw="p2")
+    bench.settle()
+    assert [*NEW, POISON] in bench.specs
+    assert all(spec[:2] in (OLD, NEW) for spec in bench.specs)
+    assert bench.values == [*NEW, "k1"]
+
+
+def test_a_pause_of_one_holds_the_other_but_no_field_of_another_write():
+    bench = Login(entry("token", "db"))
+    bench.run("pause user")
+    bench.rotate("db", user="u2", pw="p2")
+    assert bench.condition("pw").state == State.HELD
+    assert "together with user: paused" in bench.condition("pw").message
+    bench.rotate("db", token="t2")
+    bench.run("resume user --wait")
+    assert [spec for spec in bench.specs if spec != [*OLD, "t1"]] == [[*OLD, "t2"], [*NEW, "t2"]]
+
+
+def test_a_field_waits_for_one_that_is_refused_as_damaged():
+    bench = Login()
+    bench.rotate("db", user="u2", pw=" ")
+    assert bench.reasons("pw") == {Reason.CONTENT_DAMAGED}
+    assert bench.condition("user").state == State.HELD
+    bench.rotate("db", pw="p2")
+    assert bench.specs == [OLD, NEW]
+
+
+def test_each_version_of_the_path_is_read_once():
+    bench = Login()
+    read, numbers = bench.vault.read_version, []
+
+    def counted(*arguments):
+        answer = read(*arguments)
+        numbers.append(answer["metadata"]["version"])
+        return answer
+
+    bench.vault.read_version = counted
+    bench.patch("db", user="u2", pw="p2")
+    bench.cycle()
+    assert len(bench.look().versions) == 4
+    assert sorted(numbers) == [1, 2]
+
+
+def test_a_rollback_takes_only_its_field_and_names_the_other():
+    bench = Login(entry("token", "db"))
+    bench.rotate("db", user="u2", pw="p2")
+    reply = bench.run("rollback pw --wait")
+    assert bench.values == ["u2", "p1", "t1"]
+    assert "`vault-bridge rollback user`" in reply
+    assert "token" not in reply
+    assert "same write" not in bench.run("rollback user --wait")
+    assert bench.values == [*OLD, "t1"]
+
+
+def test_a_later_typo_does_not_take_back_the_field_that_an_operator_has_left():
+    bench = Login()
+    bench.rotate("db", user="u2", pw="p2")
+    bench.run("rollback pw --wait")
+    bench.settle()
+    bench.rotate("db", pw=POISON)
+    assert bench.specs[-2:] == [["u2", POISON], ["u2", "p1"]]
+
+
+def test_a_verdict_that_was_only_half_written_is_completed_before_the_rollback():
+    bench = Login()
+    bench.patch("db", user="u2", pw=POISON)
+    while not (user := bench.look().versions_of("default", "user")[0]).quarantined:
+        bench.tick()
+        bench.cycle()
+    write_labels(bench.swarm, user.id, {}, frozenset({quarantine_label_name(bench.api)}))
+    bench.restart()
+    bench.settle()
+    assert bench.specs == [OLD, TYPO, OLD]
+    assert bench.reasons("user", "pw") == {Reason.ROLL_FAILED}
+
+
+@pytest.mark.parametrize("has_way_back", [True, False])
+def test_a_field_that_has_failed_elsewhere_is_not_rolled_back_alone(has_way_back):
+    """With `on_failure: all`, a service that has only the password may give the verdict."""
+    bench = Login()
+    bench.configure_rollout(bake=40.0)
+    bench.patch("db", user="u2", pw="p2")
+    bench.seconds_pass(15)
+    if not has_way_back:
+        former = bench.look().versions_of("default", "user")[1]
+        write_labels(bench.swarm, former.id, {RETIRED: bench.clock.text})
+    failed = bench.look().versions_of("default", "pw")[0]
+    mark = Quarantine(QuarantineCause.FAILURE, bench.clock.text, "it died")
+    write_labels(bench.swarm, failed.id, {quarantine_label_name(): mark.write()})
+    bench.settle()
+    assert bench.specs == ([OLD, NEW, OLD] if has_way_back else [OLD, NEW])
+
+
+def test_opposite_waves_do_not_make_two_services_wait_for_each_other():
+    bench = Login()
+    bench.swarm.deploy("web", 1, "pause")
+    user, pw = bench.desired.secrets
+    both = (*user.services, Mapping("web", (FileFields(),)))
+    user = replace(user, services=both, waves=(("api",), ("web",)))
+    pw = replace(pw, services=both, waves=(("web",), ("api",)))
+    bench.configure(secrets=(user, pw))
+    bench.settle()
+    bench.rotate("db", user="u2", pw="p2")
+    bench.settle()
+    assert sorted(bench.values) == sorted(NEW * 2)
