@@ -34,7 +34,7 @@ from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import SecretRemover
 from bridge.apply.replaced_versions import versions_replaced_by
 from bridge.apply.unchanged_since import version_that_introduced_content
-from bridge.apply.version_reader import ReadVersion, version_reader
+from bridge.apply.version_reader import version_reader
 from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import (
     AnswerLost,
@@ -105,7 +105,6 @@ from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
-from bridge.sources.kinds import kind_of
 
 _MAX_UPDATE_ATTEMPTS = 3
 
@@ -168,6 +167,7 @@ class Applier:
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
+        self._read_version = version_reader(vault)
         self._copies = SwarmWithLabelCopies(swarm, instance)
         self._swarm = swarm = self._copies
         self._instance = instance
@@ -231,10 +231,13 @@ class Applier:
         once.
         """
         outcomes: list[Outcome] = []
-        with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
-            for outcome in self._run_plan(plan, stopping):
-                outcomes.append(outcome)
-                self._on_outcome(outcome)
+        try:
+            with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
+                for outcome in self._run_plan(plan, stopping):
+                    outcomes.append(outcome)
+                    self._on_outcome(outcome)
+        finally:
+            self._read_version = version_reader(self._vault)  # forget the values
         self._applied_at = self._clock()
         return tuple(outcomes)
 
@@ -340,7 +343,7 @@ class Applier:
     def _create_version(self, action: CreateSecret) -> Outcome:
         identity = action.identity
         try:
-            kv_fields = kind_of(identity.source).read_version(self._vault, identity)
+            kv_fields = self._read_version(identity)
             if kv_fields is None:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
@@ -356,11 +359,10 @@ class Applier:
             raise
         version = RenderedVersion(fields=fields, content=action.content, files=data)
         comparer = ContentComparer(self._swarm, data)
-        read = version_reader(self._vault)
         damage = assess_damage(
             version,
             action.predecessors,
-            read,
+            self._read_version,
             comparer.has_same_bytes,
             now=time.time(),
             is_approved=action.preceding is not None and not action.predecessors,
@@ -373,7 +375,7 @@ class Applier:
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
         labels = {**action.labels, **lease_labels, **damage.labels, KEYS: write_keys(version.keys)}
-        return self._create_secrets_with_history_labels(action, version, labels, comparer, read)
+        return self._create_secrets_with_history_labels(action, version, labels, comparer)
 
     def _create_secrets_with_history_labels(
         self,
@@ -381,7 +383,6 @@ class Applier:
         version: RenderedVersion,
         labels: dict[str, str],
         comparer: ContentComparer,
-        read: ReadVersion,
     ) -> Outcome:
         """Create a version's Docker secrets, with labels on how it differs from earlier versions.
 
@@ -396,13 +397,15 @@ class Applier:
         labels = labels | labels_naming_equal_secrets(self._swarm, action, data, comparer)
         if action.content.lease:
             labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
-        record = FieldComparer(action, version.fields, comparer, read).record()
+        record = FieldComparer(action, version.fields, comparer, self._read_version).record()
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:
             labels[FIELDS] = text
         dates = content_dates_of(comparer, action, data, record)
         if dates:
             labels[CONTENT] = dates.write()
-        since = version_that_introduced_content(read, action, data, labels.get(SAME_BYTES))
+        since = version_that_introduced_content(
+            self._read_version, action, data, labels.get(SAME_BYTES)
+        )
         if since and SAME_BUT_FOR_NEWLINE in labels and has_only_earlier_values(dates, action):
             since = replace(since, rotated=False)  # only a trailing newline is new
         if since:

@@ -1,4 +1,4 @@
-"""Reads the earlier versions in Vault with which a new version is compared."""
+"""Reads a new version from Vault, and the earlier ones with which it is compared."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ ReadVersion = Callable[[Identity], Mapping[str, object] | None]
 def version_reader(vault: Vault) -> ReadVersion:
     """Return a function that reads a version's fields from Vault, and caches each answer.
 
-    The cache holds secret values, so keep the function for one action only.
+    So the secrets of one path share one read. The cache holds secret values, so keep the function
+    for one plan only.
     """
     return cache(lambda identity: kind_of(identity.source).read_version(vault, identity))
 
