@@ -42,6 +42,7 @@ from bridge.decide.versions.commands import (
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
 from bridge.decide.versions.notices import why_resync_is_impossible
 from bridge.decide.versions.pairs import would_break_pair
+from bridge.decide.versions.writes import secrets_written_with
 from bridge.errors import BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.advice.spelling import RequestChannel
@@ -313,6 +314,12 @@ class Operator:
                 f"{half.secret} makes a pair with it, and is rolled back too, to version"
                 f" {half.identity.version}. `resume` both to undo that."
             )
+        lines += [
+            f"The same write changed {name}, which is not rolled back. If the two work only"
+            f" together, run `vault-bridge rollback {name}` too."
+            for name in secrets_written_with(target, view)
+            if name not in requests
+        ]
         self.expected = [
             ExpectedVersion(secret=v.secret, version=v.identity.version, created=v.identity.created)
             for v in targets
