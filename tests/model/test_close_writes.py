@@ -2,7 +2,10 @@
 
 import pytest
 
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
+from tests.days.day import Day
+from tests.days.rows import Row
+from tests.days.shown import Sidecar
 from tests.model.harness.operated import Operated, entry
 from tests.support.fakes import POISON
 
@@ -34,3 +37,25 @@ def test_a_typo_during_a_long_bake_does_not_take_the_baking_version_away(action)
     assert all(crt == "c2" for crt, _ in bench.specs[1:])
     assert bench.values == ["c2", "p1"]
     assert not any(version.quarantined for version in bench.look().versions_of("default", "crt"))
+
+
+@pytest.mark.parametrize(
+    ("name", "writes"),
+    [
+        ("2-tasks,delay-10s,check-10-5-3,unhealthy", (4, 8)),
+        ("2-tasks,rollback,check-10-5-3,unhealthy", (4, 8)),
+        ("3-tasks,pause,check-10-5-3,unhealthy,no-alias", (4, 60)),
+    ],
+)
+def test_three_quick_typos_cost_no_more_tasks_than_one_and_the_correction_arrives(name, writes):
+    row = Row.named(f"{name},wrong")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    while day.at < 220:
+        day.pass_second()
+        if day.at in writes:
+            day.bridge.write("db", f"db{day.at + 1}")
+        elif day.at == writes[-1] + 70:
+            day.bridge.write("db", "db1")  # the only right value
+    working = [sum(task.works for task in each.tasks) for each in day.record.seconds["api"]]
+    assert min(working) >= row.count - (row.update != "delay-10s")
+    assert day.bridge.plan.conditions[0].reason in (Reason.UP_TO_DATE, Reason.BAKING)

@@ -8,6 +8,7 @@ seconds of the bake. Each rule yields a hold for every change that must wait.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.admitting.case import (
@@ -15,10 +16,11 @@ from bridge.decide.rollout.admitting.case import (
     AdmissionInput,
     exceeds_max_services,
 )
-from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding, rollback_if_newer_version_is_held
 from bridge.decide.rollout.binding.rollback import referenced_version_ids
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
+from bridge.decide.rollout.judging.verdict import crashed_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.model.cycle.conditions import Hold
@@ -35,6 +37,48 @@ _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret'
 
 def _hold_until_retry_is_due(case: AdmissionInput) -> Iterator[Hold]:
     return recovery.hold_retries_not_yet_due(case.rollout)
+
+
+def _hold_until_spec_has_run(case: AdmissionInput) -> Iterator[Hold]:
+    """Keep a newer version from replacing one that has not run, while the service still works.
+
+    Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
+    replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
+    until `db_v2` has run, or has failed and `api` has its tasks on `db_v1` again.
+    """
+    rollout = case.rollout
+    open_secrets = {change.secret for change in rollout.status.changes}
+    if not any(binding.name in open_secrets for binding in rollout.ready):
+        return
+    if any(is_exempt_from(Gate.BAKE, binding) for binding in rollout.ready):
+        return
+    if _would_update_risk_working_tasks(rollout):
+        versions = _join_docker_secret_names(rollout, open_secrets)
+        message = f"the rollout of {versions} to {rollout.service.name} is not finished"
+        for binding in rollout.ready:
+            yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
+
+
+def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
+    """Return whether the service works, but its present spec has yet to show that it does."""
+    status, health, observed = rollout.status, rollout.health, rollout.observed
+    if not health.running or crashed_before_update(rollout, status.changes):
+        return False
+    if status.only_rolls_back:
+        # If a task fails here too, the former value may be revoked, and only a new one helps.
+        return status.in_flight and status.lacks_tasks and not health.has_failing_slot
+    has_old_task = any(not observed.progress.wanted <= task.secret_ids for task in health.running)
+    if not has_old_task or _may_fail_regardless_of_rollout(rollout):
+        return False
+    swarm = rollout.context.swarm
+    if rollout.verdict_pending or any(
+        rollback_if_newer_version_is_held(binding, swarm) for binding in rollout.ready
+    ):
+        return True  # the hold makes it fall back to its rollback
+    has_run_at = min(observed.watch.up_since.values(), default=inf) + rollout.service.monitor
+    if has_run_at < inf:
+        rollout.wake.append(has_run_at)
+    return status.in_flight and rollout.context.now < has_run_at
 
 
 def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
@@ -374,6 +418,7 @@ def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
 ADMISSION_RULES = (
     _hold_for_approval,  # first, or others would wait for the turn of a change that it then holds
     _hold_until_retry_is_due,
+    _hold_until_spec_has_run,
     _hold_to_try_one_candidate_at_a_time,
     _hold_other_changes_to_try_urgent_suspect,
     _hold_to_try_suspects_one_at_a_time,

@@ -14,6 +14,7 @@ from bridge.model.stored.requests import Pause
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import REVOKE_AT_ONCE
 from tests.support.builders import (
+    NOW,
     PATH,
     ROLE,
     ROLE_TTLS,
@@ -30,6 +31,7 @@ from tests.support.builders import (
     seen,
     service_of,
     shown,
+    task_of,
     wanted,
     world_of,
 )
@@ -327,3 +329,41 @@ def test_rollback_waits_only_for_a_new_version_of_its_own_secret() -> None:
         plan = plan_of(BOTH, world)
         assert len(actions_of(plan, CreateSecret)) == 1
         assert sent(plan) == goes
+
+
+# --- quick writes of one secret -------------------------------------------------------------------
+
+
+def sent_beside_a_working_task(db, spec, state, seconds=0, **service):
+    """Return the updates while one task works on db_v1, and another is new on ``spec``."""
+    service = service_of("api", spec, "key_v1", desired_tasks=2, monitor=5.0, **service)
+    old = task_of(service, "db_v1", "key_v1")
+    new = task_of(service, spec, "key_v1", number=2, state=state, slot=2, state_at=NOW)
+    if state == "failed":
+        new = replace(new, error="task: non-zero exit (3)", exit_code=3)
+    paths = {PATH: document(3), KEY: document(1)}
+    world = world_of(paths, [*db, *versions("key", GOOD)], [service], [old, new])
+    return sent(after(BOTH, world, *range(seconds + 1))[0])
+
+
+@pytest.mark.parametrize(
+    ("state", "seconds", "expected"),
+    [("starting", 9, []), ("running", 1, []), ("running", 9, [["db_v3"]])],
+)
+def test_a_working_service_leaves_only_a_spec_whose_task_has_run(state, seconds, expected):
+    db = versions("db", GOOD, rolled("db_v1"), {})
+    updates = sent_beside_a_working_task(db, "db_v2", state, seconds, update=UpdateState.UPDATING)
+    assert updates == expected
+
+
+def test_a_working_service_is_rolled_back_before_it_gets_the_next_version():
+    db = versions("db", GOOD, {**rolled("db_v1"), **quarantine(QuarantineCause.FAILURE)}, {})
+    assert sent_beside_a_working_task(db, "db_v2", "failed", **DIED) == [["db_v1"]]
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"), [("starting", []), ("running", [["db_v3"]]), ("failed", [["db_v3"]])]
+)
+def test_the_next_version_waits_until_the_rollback_has_a_result(state, expected):
+    db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(QuarantineCause.FAILURE), {})
+    assert sent_beside_a_working_task(db, "db_v1", state, update=UpdateState.UPDATING) == expected
