@@ -95,8 +95,8 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         for binding in rollout.ready
         if _replaces_possible_cause_of_failure(rollout, binding)
     }
-    if _is_down_and_rollback_target_failed_too(rollout):
-        return  # the rollback alone would fail again, and any waiting version may help
+    if rollout.health.is_down and (rollbacks or cures):
+        return  # no task is left to protect, and any waiting version may be the cure
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_changes_of_other_secrets(rollbacks, rollout, message)
@@ -105,18 +105,6 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         yield from _hold_changes_of_other_secrets(cures, rollout, message)
     elif not cures and _has_unproven_update(rollout):
         yield from _hold_until_open_rollout_is_proved(rollout)
-
-
-def _is_down_and_rollback_target_failed_too(rollout: ServiceRollout) -> bool:
-    """Return whether the service is down, and has already failed on its rollback target too.
-
-    Sending the rollback by itself would then only fail again.
-    """
-    targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
-    has_failed = any(
-        v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
-    )
-    return has_failed and rollout.health.is_down
 
 
 def _hold_changes_of_other_secrets(

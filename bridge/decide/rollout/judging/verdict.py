@@ -201,6 +201,23 @@ def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> b
     return mark is not None and mark.tried
 
 
+def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
+    """Return whether the service is down, so that another secret's new value joins its rollback.
+
+    A recovery will then not show which of the two changes was the cure.
+    """
+    rollout = failure.rollout
+    if not rollout.health.is_down or version.is_quarantined_for(rollout.service.id):
+        return False
+    updated = {change.secret for change in failure.changes}
+    for name, binding in rollout.bindings.items():
+        if name in updated or pause_of(rollout.context.swarm.pauses, name):
+            continue
+        if binding.candidate and not binding.candidate.quarantined:
+            return True
+    return False
+
+
 def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     unit = failure.unit_of(version)
     others = (change.version for change in failure.changes if change.secret not in unit)
@@ -239,6 +256,7 @@ VERDICT_RULES: Sequence[
     (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
     (_was_service_unhealthy_before_update, QuarantineCause.SERVICE),
     (_was_suspect_tried_alone, QuarantineCause.FAILURE),
+    (_will_rollback_bring_another_candidate, QuarantineCause.SUSPECT),
     (_did_update_bring_another_candidate, QuarantineCause.SUSPECT),
     (_other_version_in_spec_may_be_cause, QuarantineCause.SUSPECT),
 )

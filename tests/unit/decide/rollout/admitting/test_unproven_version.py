@@ -367,3 +367,35 @@ def test_a_working_service_is_rolled_back_before_it_gets_the_next_version():
 def test_the_next_version_waits_until_the_rollback_has_a_result(state, expected):
     db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(QuarantineCause.FAILURE), {})
     assert sent_beside_a_working_task(db, "db_v1", state, update=UpdateState.UPDATING) == expected
+
+
+# --- a service that is down -----------------------------------------------------------------------
+
+
+def plan_while_down(db, key, pauses):
+    service = service_of("api", "db_v2", "key_v1", desired_tasks=1, **DIED)
+    crash = {"state": "failed", "desired_state": "shutdown", "error": "exit 3", "exit_code": 3}
+    task = task_of(service, "db_v2", "key_v1", **crash, state_at=NOW)
+    paths = {PATH: document(len(db)), KEY: document(len(key))}
+    return plan_of(BOTH, world_of(paths, [*db, *key], [service], [task], pauses=pauses))
+
+
+@pytest.mark.parametrize(("newer", "expected"), [([], "db_v1"), ([{}], "db_v3")])
+def test_a_service_that_is_down_gets_the_new_versions_of_its_other_secrets(newer, expected):
+    db = versions("db", GOOD, {**rolled("db_v1"), **quarantine(QuarantineCause.SUSPECT)}, *newer)
+    assert sent(plan_while_down(db, versions("key", GOOD, {}), {})) == [[expected, "key_v2"]]
+
+
+@pytest.mark.parametrize(
+    ("newer", "pauses", "by"),
+    [
+        ([{}], {}, QuarantineCause.SUSPECT),
+        ([{}], {"key": Pause("t", "")}, QuarantineCause.FAILURE),
+        ([], {}, QuarantineCause.FAILURE),
+    ],
+)
+def test_a_version_whose_rollback_brings_another_one_is_only_a_suspect(newer, pauses, by):
+    db, key = versions("db", GOOD, rolled("db_v1")), versions("key", GOOD, *newer)
+    notes = actions_of(plan_while_down(db, key, pauses), Annotate)
+    (note,) = (note for note in notes if note.reason == Reason.ROLL_FAILED)
+    assert Quarantine.read(note.put["vault-bridge.aside.id-api"]).by == by
