@@ -10,7 +10,7 @@ of its own, since those depend on the service's tasks.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum, auto
 
 from bridge.decide.rollout.binding.bindings import Binding
@@ -196,22 +196,14 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
 
 def is_exempt_from(gate: Gate, binding: Binding) -> bool:
     """Return whether a change is urgent enough to go ahead although ``gate`` would hold it."""
-    row = EXEMPTIONS[gate]
-    return any(need in row and row[need](binding) for need in _urgencies_of(binding))
-
-
-def _urgencies_of(binding: Binding) -> Iterator[Urgency | SpecDamage]:
     if binding.repair:
-        return  # a fallback can repair the service, so the new version can wait
-    if binding.is_rollback:
-        yield Urgency.ROLLBACK
-    if binding.is_expiring:
-        yield Urgency.EXPIRING
-    if binding.has_invalid_credential:
-        yield Urgency.ENDED
-    if binding.has_leaked_credential:
-        yield Urgency.LEAKED
-    if binding.may_end_outage:
-        yield Urgency.OUTAGE
-    if binding.damage:
-        yield binding.damage
+        return False  # a fallback can repair the service, so the new version can wait
+    applies = {
+        Urgency.ROLLBACK: binding.is_rollback,
+        Urgency.EXPIRING: binding.is_expiring,
+        Urgency.ENDED: binding.has_invalid_credential,
+        Urgency.LEAKED: binding.has_leaked_credential,
+        Urgency.OUTAGE: binding.may_end_outage,
+        binding.damage: True,
+    }
+    return any(applies.get(need) and passes(binding) for need, passes in EXEMPTIONS[gate].items())

@@ -9,16 +9,16 @@ not count towards the limit. A service whose tasks all run the new version gives
 without waiting for Swarm to call the update completed.
 
 With ``start_with_one``, an update of a service that works may also wait although a place is free:
-see ``first_service.py``.
+see ``FirstServices``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Sequence
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.admitting.waves import waves_for
-from bridge.decide.rollout.first_service import FirstServices
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
@@ -26,6 +26,7 @@ from bridge.decide.services.observed import is_bridge_service
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
 from bridge.model.cycle.ranks import Rank
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, UpdateState
@@ -40,10 +41,17 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
     Each update is a ``Chain``: a sequence of actions that first writes the rollout records, and
     then updates the service.
     """
-    chains: list[Chain] = list(_updates_that_start_forced_jobs(rollouts))
+    chains: list[Chain] = []
+    for rollout in rollouts:
+        if action := update_to_start_forced_job(rollout):
+            # It stops no task, so it waits for none. Any other write would hide the `--force`.
+            rollout.defer_update(Reason.WAITING_FOR_TURN, action.why, waits=True)
+            chains.append((action,))
     places = _Places(rollouts, context)
     own, earlier = _bridge_service_and_services_due_before_it(rollouts, context)
-    awaited = _services_to_update_before_bridge(own, earlier, context)
+    # The bridge does not wait for a service whose update was refused, and is retried with backoff.
+    refused = set(map(service_id_in_backoff_key, context.memory.backoffs))
+    awaited = [r.service.name for r in earlier if r is not own and r.service.id not in refused]
     first = set(earlier)
     ready = [rollout for rollout in rollouts if rollout.ready]
 
@@ -55,26 +63,11 @@ def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tu
             if why and rollout.service.id not in places.in_flight:
                 rollout.queue_position = _update_priority(rollout, first)
         if why:
-            rollout.defer_changes(
-                b.make_hold(Reason.WAITING_FOR_TURN, why, waits=True) for b in rollout.ready
-            )
+            rollout.defer_update(Reason.WAITING_FOR_TURN, why, waits=True)
         elif chain := _actions_to_update_service(rollout):
             chains.append(chain)
             places.take(rollout)
     return tuple(chains)
-
-
-def _updates_that_start_forced_jobs(rollouts: Sequence[ServiceRollout]) -> Iterator[Chain]:
-    """Yield the updates that give jobs their count back, and defer those jobs' other changes.
-
-    Such an update stops no task, so it waits for none. Any other write would hide the ``--force``.
-    """
-    for rollout in rollouts:
-        if action := update_to_start_forced_job(rollout):
-            rollout.defer_changes(
-                b.make_hold(Reason.WAITING_FOR_TURN, action.why, waits=True) for b in rollout.ready
-            )
-            yield (action,)
 
 
 class _Places:
@@ -85,22 +78,39 @@ class _Places:
     """
 
     def __init__(self, rollouts: Sequence[ServiceRollout], context: Context) -> None:
-        self.in_flight = _service_ids_in_flight(rollouts, context)
-        self._repairs = _service_ids_under_repair(self.in_flight, rollouts)
+        # An update that got no answer may yet take effect (I13).
+        unanswered = {
+            service_id_in_backoff_key(key)
+            for key, backoff in context.memory.backoffs.items()
+            if backoff.unknown and context.now < backoff.until + LOST_WRITE_WINDOW
+        }
+        counted = [rollout for rollout in rollouts if _is_in_flight(rollout, unanswered)]
+        self.in_flight = {rollout.service.id for rollout in counted}
+        self._repairs = {
+            r.service.id
+            for r in counted
+            if _is_running_update_a_repair(r) or _is_replacing_leaked_credential(r)
+        }
         self._limit = _in_flight_limit(rollouts, context)
         self._first_services: FirstServices | None = None
         if context.rollout.starts_with_one:
-            unanswered = _unanswered_service_ids(context)
             self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
 
     def why_waiting(self, rollout: ServiceRollout) -> str:
         """Return why a service's next update waits for other updates; empty if it does not."""
-        if _never_waits(rollout):
+        if rollout.frees_alias:
+            return ""  # all services leave the alias in one cycle
+        if _has_no_working_task(rollout) or (rollout.rolls_back and rollout.status.lacks_tasks):
             return ""
         counted = self._repairs if _is_next_update_a_repair(rollout) else self.in_flight
-        why = _why_waiting_for_max_in_flight(rollout, counted, self._limit)
-        if why or self._first_services is None or _does_next_update_mend_a_fault(rollout):
-            return why
+        message = f"waiting for other services to finish, since max_in_flight is {self._limit}"
+        if rollout.service.id not in counted and len(counted) >= self._limit:
+            return message
+        if len(counted) > self._limit:
+            # An urgent rollback, or a blocked update that starts after all, can exceed the limit.
+            return f"{message}, and {len(counted)} services are under way"
+        if self._first_services is None or _does_next_update_mend_a_fault(rollout):
+            return ""
         return self._first_services.why_waiting(rollout) or ""
 
     def take(self, rollout: ServiceRollout) -> None:
@@ -112,27 +122,6 @@ class _Places:
             self._repairs.add(rollout.service.id)
         if self._first_services:
             self._first_services.add_update(rollout)
-
-
-def _services_to_update_before_bridge(
-    own: ServiceRollout | None, earlier: Sequence[ServiceRollout], context: Context
-) -> list[str]:
-    """Return the names of the services that must be updated before the bridge's own service.
-
-    ``own`` is the bridge's service, and ``earlier`` the services that are due before it. The bridge
-    does not wait for a service whose update request has failed, and is being retried with backoff.
-    """
-    refused = set(map(service_id_in_backoff_key, context.memory.backoffs))
-    return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
-
-
-def _service_ids_under_repair(ids: set[str], rollouts: Sequence[ServiceRollout]) -> set[str]:
-    in_flight = (rollout for rollout in rollouts if rollout.service.id in ids)
-    return {
-        r.service.id
-        for r in in_flight
-        if _is_running_update_a_repair(r) or _is_replacing_leaked_credential(r)
-    }
 
 
 def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
@@ -180,11 +169,9 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
     Such an update is queued with the repairs, but it began on healthy tasks. So, unlike a repair,
     it still counts towards ``max_in_flight`` if the service goes down.
     """
-    for change in rollout.status.changes:
-        for version in rollout.bindings[change.secret].target.all_versions:
-            if version.id in change.baseline_ids and version.leased and version.leased.at_once:
-                return True
-    return False
+    ids = {version_id for change in rollout.status.changes for version_id in change.baseline_ids}
+    baseline = filter(None, map(rollout.context.swarm.version_by_id.get, ids))
+    return any(version.leased and version.leased.at_once for version in baseline)
 
 
 def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
@@ -203,28 +190,14 @@ def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> in
     return context.rollout.max_services_in_flight(len(concerned))
 
 
-def _unanswered_service_ids(context: Context) -> set[str]:
-    """Return the ids of the services whose update got no answer, and may yet take effect (I13)."""
-    return {
-        service_id_in_backoff_key(key)
-        for key, backoff in context.memory.backoffs.items()
-        if backoff.unknown and context.now < backoff.until + LOST_WRITE_WINDOW
-    }
-
-
-def _service_ids_in_flight(rollouts: Sequence[ServiceRollout], context: Context) -> set[str]:
-    """Return the ids of the services that count towards ``max_in_flight``."""
-    unanswered = _unanswered_service_ids(context)
-    in_flight = set()
-    for rollout in rollouts:
-        unwritten_failure = rollout.status.changes and rollout.verdict_pending
-        is_replacing_tasks = rollout.status.in_flight and not _has_replaced_its_tasks(rollout)
-        if not (is_replacing_tasks or unwritten_failure or rollout.service.id in unanswered):
-            continue
-        # An ordinary rollout that takes a service down keeps counting until it has a verdict.
-        if not (_is_running_update_a_repair(rollout) and rollout.health.is_down):
-            in_flight.add(rollout.service.id)
-    return in_flight
+def _is_in_flight(rollout: ServiceRollout, unanswered: set[str]) -> bool:
+    """Return whether a service counts towards ``max_in_flight``."""
+    unwritten_failure = rollout.status.changes and rollout.verdict_pending
+    is_replacing_tasks = rollout.status.in_flight and not _has_replaced_its_tasks(rollout)
+    if not (is_replacing_tasks or unwritten_failure or rollout.service.id in unanswered):
+        return False
+    # An ordinary rollout that takes a service down keeps counting until it has a verdict.
+    return not (_is_running_update_a_repair(rollout) and rollout.health.is_down)
 
 
 def _has_replaced_its_tasks(rollout: ServiceRollout) -> bool:
@@ -315,28 +288,6 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
     return not rollout.rolls_back, is_intact, rollout not in first, wave, has_tasks
 
 
-def _why_waiting_for_max_in_flight(rollout: ServiceRollout, in_flight: set[str], limit: int) -> str:
-    """Return why ``max_in_flight`` makes a service wait; empty if it does not."""
-    message = f"waiting for other services to finish, since max_in_flight is {limit}"
-    if rollout.service.id in in_flight:
-        # An urgent rollback, or a blocked update that starts after all, can exceed the limit.
-        # No further update is sent while the limit is exceeded.
-        if len(in_flight) > limit:
-            return f"{message}, and {len(in_flight)} services are under way"
-        return ""
-    return message if len(in_flight) >= limit else ""
-
-
-def _never_waits(rollout: ServiceRollout) -> bool:
-    """Return whether the service's next update is sent however many others are in flight."""
-    if rollout.frees_alias:
-        return True  # all services leave the alias in one cycle
-    if _has_no_working_task(rollout):
-        return True
-    # A service that has lost tasks is rolled back at once.
-    return rollout.rolls_back and rollout.status.lacks_tasks
-
-
 def _has_no_working_task(rollout: ServiceRollout) -> bool:
     """Return whether the service is down, counting a server whose tasks have exited with 0.
 
@@ -394,15 +345,11 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
         return Reason.GOING_BACK, f"its version {what}: {why}"
     if ready[0].alone:
         return Reason.TRIED_ALONE, "its failure may have had another cause, so it is tried alone"
-    return _repair_reason(rollout) or _reason_to_roll_forward(rollout)
-
-
-def _repair_reason(rollout: ServiceRollout) -> tuple[Reason, str] | None:
-    if any(binding.names_removed_secret for binding in rollout.ready):
+    if any(binding.names_removed_secret for binding in ready):
         return Reason.DRIFTED, "its spec names a Docker secret that was removed"
-    if any(binding.is_repair and binding.postponed for binding in rollout.ready):
+    if any(binding.is_repair and binding.postponed for binding in ready):
         return Reason.DRIFTED, "it gets the last good version again, since the newest one is held"
-    return None
+    return _reason_to_roll_forward(rollout)
 
 
 def _reason_to_roll_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
@@ -429,3 +376,76 @@ def _reason_to_return_to_version_it_had(
     if any(binding.has_lost_file for binding in rollout.ready):
         return Reason.DRIFTED, "somebody has taken its file away"
     return Reason.DRIFTED, "it was moved away from the newest version"
+
+
+class FirstServices:
+    """``rollout.start_with_one``: one service at a time gets a version, until one has finished.
+
+    Say that ten services are due for `db_v2`. `api` is updated alone, so a typo reaches only `api`.
+    Once `api` has given up its place, ``max_in_flight`` alone limits the other nine.
+
+    Unlike a canary, the first service is not chosen, and nobody waits for its bake. A service waits
+    only for an update that is in flight, never for one that is merely due. So two services cannot
+    wait for each other, and no version is slower than with ``max_in_flight: 1``.
+
+    Args:
+        in_flight: Ids of the services that count towards ``max_in_flight``.
+        unanswered: Ids of the services whose update got no answer, and may still take effect.
+    """
+
+    def __init__(
+        self,
+        rollouts: Iterable[ServiceRollout],
+        in_flight: Collection[str],
+        unanswered: Collection[str],
+    ) -> None:
+        self._updating: defaultdict[str, list[str]] = defaultdict(list)
+        self._has_finished: dict[str, bool] = {}
+        for rollout in rollouts:
+            service = rollout.service
+            for change in rollout.status.changes:
+                if service.id in in_flight:
+                    self._updating[change.version.id].append(service.name)
+                elif _has_finished_update_to(change.version, rollout):
+                    self._has_finished[change.version.id] = True
+            if service.id in unanswered and service.id in in_flight:
+                # Its spec may not show the version yet, but the record precedes the update.
+                for binding in rollout.bindings.values():
+                    if binding.wanted and binding.wanted.is_rolling_to(service.id):
+                        self._updating[binding.wanted.id].append(service.name)
+
+    def add_update(self, rollout: ServiceRollout) -> None:
+        """Count the update that this decision sends to a service."""
+        for binding in rollout.ready:
+            if binding.wanted:
+                self._updating[binding.wanted.id].append(rollout.service.name)
+
+    def why_waiting(self, rollout: ServiceRollout) -> str | None:
+        """Return why the service's next update waits for a first service; None if it need not."""
+        for binding in rollout.ready:
+            version = binding.candidate
+            if version is None or self._has_any_service_finished(version):
+                continue
+            for name in self._updating[version.id]:
+                if name != rollout.service.name:
+                    return f"waiting for {name}, the first service to get {version.docker_name}"
+        return None
+
+    def _has_any_service_finished(self, version: SecretVersion) -> bool:
+        if version.id not in self._has_finished:
+            # A service that was skipped has kept its tasks, and may not take the file that changed.
+            self._has_finished[version.id] = any(
+                version.has_baked(service_id) and version.service_updated_at(service_id) is not None
+                for service_id in version.about
+            )
+        return self._has_finished[version.id]
+
+
+def _has_finished_update_to(version: SecretVersion, rollout: ServiceRollout) -> bool:
+    """Return whether a service that is not in flight has finished its update, with a task up."""
+    service, status = rollout.service, rollout.status
+    if status.phase not in (Phase.PROGRESSING, Phase.BAKING) or service.is_job:
+        return False
+    if version.is_quarantined_for(service.id) or rollout.health.is_down:
+        return False
+    return rollout.runs_on(version)

@@ -18,6 +18,7 @@ from bridge.model.cycle.findings import StatusFinding, top_ranked
 from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, ReasonFamily, State
+from bridge.model.stored.marks import BlockedRollout
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
@@ -42,13 +43,15 @@ class ServiceRollout:
         reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have
             reverted; they get no update in this cycle. Written within ``assess_service``.
         cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
-            by ``judge_rollouts_undone_by_deploy``, within ``assess_service``.
+            by ``judge_reverted_rollouts``, within ``assess_service``.
         frees_alias: Whether the update takes the service off an alias, in the same cycle as all
             other services, so that the alias can be switched. Written by
             ``coordinate_alias_switch``.
         ready: The changes that no rule has held so far. ``admit_changes`` fills the list; that step
             and all later ones remove changes with ``defer_changes``. ``schedule_updates`` sends the
             rest.
+        latest_block: The latest rollout whose new tasks could not start, as the version and its
+            ``blocked`` label. Written by ``admit_changes``, if a change is due.
         counts_towards_limits: Whether the service counts towards ``max_services``, or is part of
             the total if ``max_in_flight`` is a percentage. Written by ``admit_changes`` and
             ``schedule_updates``.
@@ -79,6 +82,7 @@ class ServiceRollout:
     cut_short: bool = False
     frees_alias: bool = False
     ready: list[Binding] = field(default_factory=list)
+    latest_block: tuple[SecretVersion, BlockedRollout] | None = None
     wake_updater: WakeUpdater | None = None
     notes: list[Annotate] = field(default_factory=list)
     holds: list[Hold] = field(default_factory=list)
@@ -120,6 +124,11 @@ class ServiceRollout:
         failure, and no longer part of an earlier crash loop.
         """
         return self.have_tasks_stayed_up(self.observed.tasks, self.service.desired_tasks)
+
+    def runs_on(self, version: SecretVersion | None) -> bool:
+        """Return whether a task runs on a version."""
+        tasks = self.observed.tasks
+        return version is not None and any(t.running and version.id in t.secret_ids for t in tasks)
 
     def have_tasks_stayed_up(self, tasks: Collection[Task], count: int = 1) -> bool:
         """Return whether at least ``count`` of the tasks have run long enough to count as stable.
@@ -180,6 +189,16 @@ class ServiceRollout:
         label write counts as a verdict, except one that records a success.
         """
         return any(note.reason != Reason.CONVERGED for note in self.notes)
+
+    @property
+    def is_latest_update_by_bridge(self) -> bool:
+        """Whether a rollout is open, and nobody has changed the task template since it began."""
+        return any(change.matches_task_template(self.service) for change in self.status.changes)
+
+    @property
+    def ready_names(self) -> set[str]:
+        """The names of the secrets that the next update changes."""
+        return {binding.name for binding in self.ready}
 
     @property
     def rolls_back(self) -> bool:
@@ -300,6 +319,14 @@ class ServiceRollout:
         for hold in held.values():
             self.hold_change(hold)
 
+    def defer_update(
+        self, reason: Reason, message: str, *, waits: bool = False, steps: Steps = ()
+    ) -> None:
+        """Hold all ready changes for one reason."""
+        self.defer_changes(
+            b.make_hold(reason, message, waits=waits, steps=steps) for b in self.ready
+        )
+
     def add_notice_if_expiry_overrides_hold(self, binding: Binding, despite: str) -> None:
         """Add a notice that an expiring credential is replaced despite a hold.
 
@@ -312,12 +339,13 @@ class ServiceRollout:
 
 
 def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
-    if state == State.SYNCED:
-        return Rank.REMARK
-    if state == State.ROLLING:
-        return Rank.PROGRESS
-    if state == State.HELD:
-        return Rank.ROLLOUT_HELD
+    by_state = {
+        State.SYNCED: Rank.REMARK,
+        State.ROLLING: Rank.PROGRESS,
+        State.HELD: Rank.ROLLOUT_HELD,
+    }
+    if state in by_state:
+        return by_state[state]
     if reason == Reason.SERVICE_UNHEALTHY:
         return Rank.UNHEALTHY
     return Rank.UNPLACED if reason.family == ReasonFamily.BLOCKED else Rank.VERDICT

@@ -34,9 +34,11 @@ from bridge.decide.rollout.reporting.unrepaired import (
 )
 from bridge.decide.rollout.scheduler import schedule_updates
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.availability import track_downtime
-from bridge.decide.rollout.situations.own_outage import track_outage_after_update
-from bridge.decide.rollout.situations.restarts import record_restarts
+from bridge.decide.rollout.situations.availability import (
+    record_restarts,
+    track_downtime,
+    track_outage_after_update,
+)
 from bridge.decide.rollout.units import hold_incomplete_units
 from bridge.decide.versions.aliases import AliasState, alias_state_of
 from bridge.decide.versions.choose import unparsed_service_hold
@@ -158,7 +160,7 @@ def _fallback_changes_for_held_updates(
     """
     stranded: dict[ServiceRollout, dict[str, Binding]] = {}
     for rollout in rollouts:
-        ready = {binding.name for binding in rollout.ready}
+        ready = rollout.ready_names
         for name, binding in rollout.bindings.items():
             if binding.repair and name not in ready:
                 stranded.setdefault(rollout, {})[name] = binding.repair

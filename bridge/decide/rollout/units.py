@@ -70,16 +70,11 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
         if not binding.swap and newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES):
             due = newest
         ties[name] = set() if due == binding.current else _ties_of(rollout, due)
-        if _is_next_write_kept_out(binding):
+        if target.hold and target.hold.reason in (Reason.CONTENT_DAMAGED, *VAULT_UNAVAILABLE):
+            # The next write may have changed it, though that is not mirrored.
             source, path_created, number = write_of(newest)
             ties[name].add((source, path_created, number + 1))
     return ties
-
-
-def _is_next_write_kept_out(binding: Binding) -> bool:
-    """Return whether Vault may have a new value that is not mirrored, as when that is damaged."""
-    hold = binding.target.hold
-    return hold is not None and hold.reason in (Reason.CONTENT_DAMAGED, *VAULT_UNAVAILABLE)
 
 
 def rest_of_failed_unit(rollout: ServiceRollout, binding: Binding) -> list[SecretVersion]:
@@ -109,7 +104,7 @@ def without_turns_within_units(rollout: ServiceRollout, holds: Iterable[Hold]) -
     """Return the holds, except those that make a change take its turn after part of its unit."""
     holds = list(holds)
     turns = [hold for hold in holds if hold.reason in (Reason.WAITING_FOR_TURN, Reason.TRIED_ALONE)]
-    going = {binding.name for binding in rollout.ready} - {hold.secret for hold in holds}
+    going = rollout.ready_names - {hold.secret for hold in holds}
     if turns and going:
         going = _tied_to(going, _ties_of_due_versions(rollout))
     return [hold for hold in holds if hold not in turns or hold.secret not in going]
@@ -138,7 +133,7 @@ def hold_incomplete_units(rollout: ServiceRollout) -> None:
 
 def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:
     ties = _ties_of_due_versions(rollout)
-    ready = {binding.name for binding in rollout.ready}
+    ready = rollout.ready_names
     for binding in rollout.ready:
         if is_exempt_from(Gate.BAKE, binding):
             continue  # a change too urgent to wait for a bake does not wait here either
@@ -148,7 +143,7 @@ def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:
 
 
 def _hold_rollbacks(rollout: ServiceRollout) -> Iterator[Hold]:
-    ready = {binding.name for binding in rollout.ready}
+    ready = rollout.ready_names
     for binding in rollout.ready:
         for version in rest_of_failed_unit(rollout, binding):
             if version.secret in ready or binding.damage:

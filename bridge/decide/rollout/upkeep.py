@@ -13,7 +13,7 @@ from bridge.decide.rollout.assessing.first_tasks import (
     quarantine_on_first_task_failure,
 )
 from bridge.decide.rollout.assessing.proof import version_ready_to_mark_good
-from bridge.decide.rollout.binding.operator_rollbacks import record_operator_rollbacks
+from bridge.decide.rollout.binding.damage import record_operator_rollbacks
 from bridge.decide.rollout.confirmation import (
     plan_unconfirmed_labels_and_holds,
     services_blocking_confirmation,

@@ -1,26 +1,27 @@
 """Admission: which changes a service may get with its next update.
 
-Say that `api` is due to get `db_v2` and `tls_v5`. Each change first passes the ``ADMISSION_GATES``
+Say that `api` is due to get `db_v2` and `tls_v5`. Each change first passes the ``admission_gates``
 by itself, and the first gate that holds it is reported: `tls` may be paused, for example. The
-``ADMISSION_RULES`` then choose among the changes that passed, because one update carries them all.
+``admission_rules`` then choose among the changes that passed, because one update carries them all.
 
 ``exemptions.EXEMPTIONS`` lists the urgent changes that a gate or rule does not hold.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.admitting.case import AdmissionInput, counts_towards_max_services
-from bridge.decide.rollout.admitting.gates import ADMISSION_GATES
-from bridge.decide.rollout.admitting.rules import ADMISSION_RULES
-from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.admitting.gates import (
+    Peers,
+    admission_gates,
+    counts_towards_max_services,
+)
+from bridge.decide.rollout.admitting.rules import admission_rules
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.units import hold_incomplete_units, without_turns_within_units
 from bridge.model.configuration.window import next_window_opening
-from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import PAUSED
@@ -30,38 +31,28 @@ def admit_changes(
     rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context
 ) -> None:
     """Put the changes that each service may get now into its ``ready`` list, and hold the rest."""
-    others = {rollout.service.id: rollout for rollout in rollouts}
-    failing = _newly_failed_versions(rollouts)
-    unjudged = _versions_awaiting_verdict(rollouts, context)
-    unapproved = _count_services_needing_approval(rollouts, context)
+    peers = Peers(
+        rollouts_by_id={rollout.service.id: rollout for rollout in rollouts},
+        secrets_with_request=requested,
+        newly_failed_on={
+            note.secret_id: rollout.service.name
+            for rollout in rollouts
+            for note in rollout.notes
+            if note.reason == Reason.ROLL_FAILED
+        },
+        awaiting_verdict_on=_versions_awaiting_verdict(rollouts, context),
+        unapproved_count=_count_services_needing_approval(rollouts, context),
+    )
     for rollout in rollouts:
         if rollout.status.phase == Phase.UNKNOWN:
             continue  # after an inconsistent read, ``assess_service`` has held everything
-        due = _due_changes(rollout)
-        if not due:
-            continue
-        rollout.ready = due
-        case = AdmissionInput(
-            rollout=rollout,
-            context=context,
-            latest_block=latest_blocked_rollout(rollout),
-            rollouts_by_id=others,
-            secrets_with_request=requested,
-            newly_failed_on=failing,
-            awaiting_verdict_on=unjudged,
-            unapproved_count=unapproved,
-        )
-        _apply_gates_and_rules(case)
-
-
-def _newly_failed_versions(rollouts: Sequence[ServiceRollout]) -> dict[str, str]:
-    """Map the id of each version that failed in this cycle to the name of the failing service."""
-    failing = {}
-    for rollout in rollouts:
-        for note in rollout.notes:
-            if note.reason == Reason.ROLL_FAILED:
-                failing[note.secret_id] = rollout.service.name
-    return failing
+        for name, binding in rollout.bindings.items():
+            # The binding of a secret that was just reverted predates the verdict on it. A change
+            # that cannot be made is included, so that a gate reports the reason.
+            if binding.hold or (binding.swap and name not in rollout.reverted):
+                rollout.ready.append(binding)
+        if rollout.ready:
+            _apply_gates_and_rules(peers, rollout)
 
 
 def _versions_awaiting_verdict(
@@ -81,21 +72,6 @@ def _versions_awaiting_verdict(
                 if not version.is_quarantined_for(service.id):
                     unjudged[version.id] = service.name
     return unjudged
-
-
-def _due_changes(rollout: ServiceRollout) -> list[Binding]:
-    """Return the changes that the service needs, including those that cannot be made.
-
-    A change cannot be made if its version is withheld, for example. It is included so that a gate
-    reports the reason.
-    """
-    due = []
-    for name, binding in rollout.bindings.items():
-        # The binding of a secret that was just reverted predates the verdict on it.
-        can_move = binding.swap and name not in rollout.reverted
-        if can_move or binding.hold:
-            due.append(binding)
-    return due
 
 
 def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context: Context) -> int:
@@ -121,25 +97,23 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
     return count
 
 
-def _apply_gates_and_rules(case: AdmissionInput) -> None:
-    rollout, context = case.rollout, case.context
-    rollout.defer_changes(_first_gate_hold_for_each_change(case))
+def _apply_gates_and_rules(peers: Peers, rollout: ServiceRollout) -> None:
+    rollout.latest_block = latest_blocked_rollout(rollout)
+    gates = admission_gates(peers)
+    holds = []
+    for binding in rollout.ready:
+        for gate in gates:
+            if hold := gate(rollout, binding):
+                holds.append(hold)
+                break
+    rollout.defer_changes(holds)
     hold_incomplete_units(rollout)  # or others would wait for the turn of a change that cannot go
-    for rule in ADMISSION_RULES:
+    for rule in admission_rules(peers):
         if rollout.ready:
-            rollout.defer_changes(without_turns_within_units(rollout, rule(case)))
+            rollout.defer_changes(without_turns_within_units(rollout, rule(rollout)))
     hold_incomplete_units(rollout)
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
-    if next_window_opening(context.rollout.windows, context.now) is not None:
+    if next_window_opening(rollout.context.rollout.windows, rollout.context.now) is not None:
         for binding in rollout.ready:
             rollout.add_notice_if_expiry_overrides_hold(binding, "rollout.windows is closed")
-
-
-def _first_gate_hold_for_each_change(case: AdmissionInput) -> Iterator[Hold]:
-    """For each pending change of the service, yield the hold of the first gate that stops it."""
-    for binding in case.rollout.ready:
-        for gate in ADMISSION_GATES:
-            if hold := gate(case, binding):
-                yield hold
-                break

@@ -56,7 +56,8 @@ def coordinate_alias_switch(
     if not back_on_alias:
         return
     # A skipped service may name only an alias whose bytes stay the same, and can keep that one.
-    on_outdated_alias = _services_on_outdated_alias(on_alias, aliases)
+    ids = {s.id for s in services_using_aliases(aliases.outdated, on_alias[0].context.swarm)}
+    on_outdated_alias = [rollout for rollout in on_alias if rollout.service.id in ids]
     if _can_switch_alias(name, aliases, on_outdated_alias):
         for rollout in on_outdated_alias:
             _prioritise_leaving_alias(rollout, name)
@@ -99,7 +100,7 @@ def _does_service_delay_alias_switch(
         and rollout.status.lacks_tasks
     ):
         return True
-    if _has_ready_change_for_secret(rollout, name):
+    if name in rollout.ready_names:
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
@@ -115,25 +116,10 @@ def _do_deploys_keep_tasks_from_starting(rollout: ServiceRollout, name: str) -> 
     )
 
 
-def _services_on_outdated_alias(
-    rollouts: Sequence[ServiceRollout], aliases: AliasState
-) -> list[ServiceRollout]:
-    naming = services_using_aliases(aliases.outdated, rollouts[0].context.swarm)
-    ids = {service.id for service in naming}
-    return [rollout for rollout in rollouts if rollout.service.id in ids]
-
-
-def _has_ready_change_for_secret(rollout: ServiceRollout, name: str) -> bool:
-    return any(binding.name == name for binding in rollout.ready)
-
-
 def _can_switch_alias(name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]) -> bool:
     if aliases.due is None or aliases.lacking or not on_alias:
         return False
-    return all(
-        _has_ready_change_for_secret(r, name) and r.bindings[name].wanted == aliases.due
-        for r in on_alias
-    )
+    return all(name in r.ready_names and r.bindings[name].wanted == aliases.due for r in on_alias)
 
 
 def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
@@ -156,11 +142,7 @@ def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) 
     """Return whether a service that a deploy put back on the alias can stay until the switch."""
     binding = rollout.bindings[name]
     wanted = binding.wanted
-    if (
-        wanted is None
-        or _must_leave_alias(rollout, name)
-        or not _has_ready_change_for_secret(rollout, name)
-    ):
+    if wanted is None or _must_leave_alias(rollout, name) or name not in rollout.ready_names:
         return False
     if binding.alone:
         return False  # all others wait for this try, and the switch waits for them
@@ -224,7 +206,7 @@ def _services_blocking_alias_switch(
     if stuck:
         return sorted(stuck)
     if RolloutOutlook.ADVANCING in outlooks.values() or any(
-        _has_ready_change_for_secret(other, name) for other in others
+        name in other.ready_names for other in others
     ):
         return []
     binding = rollout.bindings[name]

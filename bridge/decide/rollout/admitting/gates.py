@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
 from math import inf
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
-from bridge.decide.rollout.admitting.case import (
-    COMMAND_FIRST_MESSAGE,
-    AdmissionInput,
-    exceeds_max_services,
-)
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.damage import SpecDamage
 from bridge.decide.rollout.binding.restored_files import steps_when_deploys_remove_secret
@@ -22,6 +19,7 @@ from bridge.decide.rollout.judging.records import (
     is_retry_after_failed_task_start,
 )
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.availability import time_last_up_before_update
 from bridge.decide.rollout.situations.failed_release import (
     failed_release_of,
     hold_during_failed_release,
@@ -31,14 +29,12 @@ from bridge.decide.rollout.situations.harmful_restart import (
     is_restart_held,
 )
 from bridge.decide.rollout.situations.jobs import hold_to_avoid_rerunning_job
-from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
 from bridge.decide.rollout.situations.placement import (
-    has_task_on_current_version,
     hold_if_no_node_takes_task,
 )
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.services.trials import do_deploys_keep_tasks_from_starting
-from bridge.decide.versions.approvals import is_approved_outside_windows
+from bridge.decide.versions.approvals import has_passed_limits, is_approved_outside_windows
 from bridge.model.advice.step import Steps
 from bridge.model.advice.table import STOP_DEPLOYS, steps_to_fix_service_first
 from bridge.model.backoff import backoff_delay
@@ -67,19 +63,65 @@ UPDATE_VISIBLE_AFTER = 1.0  # how long a read may still show a service as it was
 MAX_WAIT_FOR_ONE_DOWN_SERVICE = 1800.0
 
 
-def _hold_if_change_is_impossible(_: AdmissionInput, binding: Binding) -> Hold | None:
+COMMAND_FIRST_MESSAGE = "an operator's command is carried out first"
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Peers:
+    """What this cycle has found out about all services, for the admission of each.
+
+    Attributes:
+        rollouts_by_id: All services, by id.
+        secrets_with_request: Names of the secrets for which this cycle carries out an operator's
+            request.
+        newly_failed_on: Maps the id of each version that failed in this cycle to the name of the
+            service on which it failed.
+        awaiting_verdict_on: Maps a version's id to the name of a service whose update to it Swarm
+            has paused or rolled back. That service changed while the bridge was reading it, so the
+            verdict comes in the next cycle.
+        unapproved_count: How many services wait for rollouts that count towards ``max_services``.
+    """
+
+    rollouts_by_id: Mapping[str, ServiceRollout]
+    secrets_with_request: frozenset[str]
+    newly_failed_on: Mapping[str, str]
+    awaiting_verdict_on: Mapping[str, str]
+    unapproved_count: int
+
+
+def exceeds_max_services(peers: Peers, binding: Binding, context: Context) -> bool:
+    """Return whether a change needs approval, since more than ``max_services`` would be rolled."""
+    limit = context.desired.max_services
+    return (
+        limit is not None
+        and peers.unapproved_count > limit
+        and counts_towards_max_services(binding, context)
+    )
+
+
+def counts_towards_max_services(binding: Binding, context: Context) -> bool:
+    """Return whether a change counts towards ``max_services``, the limit for unapproved rollouts.
+
+    It counts if it brings a candidate that no operator has approved. Once that version's rollout
+    has begun on any service, it no longer counts, so that no rollout is stopped half-way.
+    """
+    version = binding.candidate
+    return version is not None and not has_passed_limits(version, context.swarm)
+
+
+def _hold_if_change_is_impossible(_: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change that cannot be made, for example because its version is withheld."""
     return binding.hold
 
 
-def _hold_if_state_config_is_missing(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_state_config_is_missing(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while the state config is missing, since a pause may have been lost with it."""
-    if not case.context.is_state_config_lost or _overrides_pause(binding, None):
+    if not rollout.context.is_state_config_lost or _overrides_pause(binding, None):
         return None
     return binding.make_hold(Reason.STATE_LOST, STATE_LOST_MESSAGE)
 
 
-def _hold_if_version_unreadable(_: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_version_unreadable(_: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while the bridge cannot parse one of the secret's Docker secrets.
 
     That Docker secret may be the newest version.
@@ -90,11 +132,11 @@ def _hold_if_version_unreadable(_: AdmissionInput, binding: Binding) -> Hold | N
     return None
 
 
-def _hold_if_paused(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_paused(peers: Peers, rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change while its secret is paused, or an operator's request for it is carried out."""
-    if binding.name in case.secrets_with_request:
+    if binding.name in peers.secrets_with_request:
         return binding.make_hold(Reason.WISHED, COMMAND_FIRST_MESSAGE, waits=True)
-    pause = pause_of(case.context.swarm.pauses, binding.name)
+    pause = pause_of(rollout.context.swarm.pauses, binding.name)
     if pause is None or _overrides_pause(binding, pause):
         return None
     return binding.make_hold(Reason.PAUSED, pause.text)
@@ -121,15 +163,7 @@ def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
     return parse_seconds(request.at) >= parse_seconds(pause.at, inf)
 
 
-def _hold_if_job_would_rerun(case: AdmissionInput, binding: Binding) -> Hold | None:
-    """Hold the update of a job, because an update would run the job again.
-
-    Return None if the job has finished, and the bridge may scale it to 0 in the same update.
-    """
-    return hold_to_avoid_rerunning_job(case.rollout, binding)
-
-
-def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_lease_unconfirmed(_: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold the change to a new credential until that credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
     if hold is None or binding.is_rollback:
@@ -139,37 +173,31 @@ def _hold_if_lease_unconfirmed(_: AdmissionInput, binding: Binding) -> Hold | No
     return replace(hold, service=binding.service.name)
 
 
-def _hold_if_no_node_fits(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return hold_if_no_node_takes_task(case.rollout, binding)
-
-
-def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_other_update_runs(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change until somebody else's update, or Swarm's rollback, has finished.
 
     If two updates overlapped, the bridge could not tell which of them had caused a failure.
     """
-    service, rollout = binding.service, case.rollout
+    service = binding.service
     if service.update not in UPDATE_IN_PROGRESS:
-        return None  # a paused update is left to ``_hold_if_release_failed``
-    if case.context.swarm.has_no_node_for(service):
+        return None  # a paused update is left to ``hold_during_failed_release``
+    if rollout.context.swarm.has_no_node_for(service):
         return None  # that update waits for a node, and may never finish
     if rollout.cut_short and binding.on_alias:
         return None  # the deploy's update only undoes the bridge's
-    overdue = case.context.now >= rollout.update_overdue_at
+    overdue = rollout.context.now >= rollout.update_overdue_at
     by_swarm = is_rolled_back_by_swarm(service)
     if by_swarm and overdue:
         return None  # Swarm's rollback has outlasted rollout.timeout
-    if not by_swarm and _is_latest_update_by_bridge(rollout):
-        return None  # the running update is the bridge's own
+    if not by_swarm and rollout.is_latest_update_by_bridge:
+        return None
     if overdue and is_exempt_from(Gate.STUCK_UPDATE, binding):
         rollout.add_notice_if_expiry_overrides_hold(
             binding, "somebody else's update of it has not finished"
         )
         return None
 
-    activity = "somebody else's update"
-    if by_swarm:
-        activity = "Swarm's rollback"
+    activity = "Swarm's rollback" if by_swarm else "somebody else's update"
     message = f"waiting for {activity} of {service.name}"
     if overdue:
         return binding.make_hold(Reason.SERVICE_BUSY, message)  # an operator has to act
@@ -178,36 +206,21 @@ def _hold_if_other_update_runs(case: AdmissionInput, binding: Binding) -> Hold |
     )
 
 
-def _is_latest_update_by_bridge(rollout: ServiceRollout) -> bool:
-    """Return whether the service's latest update is an open rollout of the bridge.
-
-    That is so if nobody has changed the task template since the bridge recorded that rollout.
-    """
-    service = rollout.service
-    return any(
-        change.version.is_rolling_to(service.id) and change.matches_task_template(service)
-        for change in rollout.status.changes
-    )
-
-
-def _hold_if_release_failed(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return hold_during_failed_release(case.rollout, binding)
-
-
-def _hold_if_version_failed_on_other_service(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_version_failed_on_other_service(
+    peers: Peers, rollout: ServiceRollout, binding: Binding
+) -> Hold | None:
     """Hold a candidate that has failed on another service."""
     version = binding.candidate
     if version is None:
         return None
-    failure = _describe_failure_on_other_service(version, binding.service.id, case.context.swarm)
-    if failure is None:
-        failure = case.newly_failed_on.get(version.id)  # found in this cycle, and not yet written
+    stored = _describe_failure_on_other_service(version, binding.service.id, rollout.context.swarm)
+    failure = stored or peers.newly_failed_on.get(version.id)  # that one is not yet written
     if failure is None:
         return None
     message = f"{version.docker_name} is held back, since it failed on {failure}"
     steps: Steps = ()
     for service_id in version.failed_service_ids:
-        failed = case.context.swarm.service_by_id.get(service_id)
+        failed = rollout.context.swarm.service_by_id.get(service_id)
         if failed and may_service_itself_be_at_fault(service_id, binding.target, version):
             steps = steps_to_fix_service_first(failed.name)
     return binding.make_hold(Reason.FAILED_ELSEWHERE, message, steps=steps)
@@ -233,17 +246,19 @@ def _describe_failure_on_other_service(
     return None
 
 
-def _hold_until_verdict_on_other_service(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_until_verdict_on_other_service(
+    peers: Peers, _: ServiceRollout, binding: Binding
+) -> Hold | None:
     version = binding.candidate
-    if version is None or version.id not in case.awaiting_verdict_on:
+    if version is None or version.id not in peers.awaiting_verdict_on:
         return None
-    other = case.awaiting_verdict_on[version.id]
+    other = peers.awaiting_verdict_on[version.id]
     message = f"waits while the bridge checks whether {version.docker_name} has failed on {other}"
     return binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
 
 
 def _hold_if_version_is_suspect_on_other_service(
-    case: AdmissionInput, binding: Binding
+    peers: Peers, rollout: ServiceRollout, binding: Binding
 ) -> Hold | None:
     """Hold the change to a version that is a suspect in another service's failure.
 
@@ -254,11 +269,11 @@ def _hold_if_version_is_suspect_on_other_service(
     if version is None or binding.alone or is_exempt_from(Gate.SUSPECT_ELSEWHERE, binding):
         return None
     for service_id in version.quarantine_messages(QuarantineCause.SUSPECT):
-        other = case.rollouts_by_id.get(service_id)
-        if other is None or other is case.rollout:
+        other = peers.rollouts_by_id.get(service_id)
+        if other is None or other is rollout:
             continue
         # A service that cannot try the suspect must not hold up the others (I8).
-        if _can_try_suspect_alone(case, other, version):
+        if _can_try_suspect_alone(peers, other, version):
             message = f"{version.docker_name} is first tried alone on {other.service.name}"
             return binding.make_hold(
                 Reason.TRIED_ALONE, f"{message}, which failed on it", waits=True
@@ -266,24 +281,42 @@ def _hold_if_version_is_suspect_on_other_service(
     return None
 
 
-def _hold_if_other_service_down(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_other_service_down(
+    peers: Peers, rollout: ServiceRollout, binding: Binding
+) -> Hold | None:
     """Hold a healthy service's change to a candidate while another service cannot come up on it."""
-    version, health = binding.candidate, case.rollout.health
+    version, health = binding.candidate, rollout.health
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
         return None
     is_failing = health.is_down or (
-        case.rollout.lacks_tasks_while_not_updating and health.has_failing_slot
+        rollout.lacks_tasks_while_not_updating and health.has_failing_slot
     )
     if binding.alone or is_failing or not binding.service.desired_tasks:
         return None
-    for other in _services_that_may_delay_version(case, version):
-        if hold := _hold_until_other_service_is_up(binding, version, other):
-            return hold
+    has_begun = (
+        version.is_rolling_to(binding.service.id)
+        or (binding.service.id, version.id) in rollout.context.memory.trials
+    )
+    for other in _services_that_may_delay_version(peers, rollout, version):
+        name = other.service.name
+        if recovery.fails_on_new_and_previous_version(version, other):
+            message = (
+                f"waits until {name} is up again: it fails with and without {version.docker_name},"
+                " so new tasks may not start here either"
+            )
+            return binding.make_hold(Reason.TRIED_ALONE, message)
+        # A task that never becomes healthy looks like a slow starter, until it has had its time.
+        is_canary = do_deploys_keep_tasks_from_starting(other.service, version, other.context)
+        if is_canary and not has_begun:
+            message = (
+                f"{version.docker_name} must first work on {name}, whose tasks deploys replace"
+            )
+            return binding.make_hold(Reason.WAITING_FOR_WAVE, message, steps=STOP_DEPLOYS)
     return None
 
 
 def _services_that_may_delay_version(
-    case: AdmissionInput, version: SecretVersion
+    peers: Peers, rollout: ServiceRollout, version: SecretVersion
 ) -> list[ServiceRollout]:
     """Return the services that may keep this version from healthy services by not coming up.
 
@@ -296,7 +329,7 @@ def _services_that_may_delay_version(
     """
     if version.baked_anywhere and not version.quarantined:
         return []  # a healthy rollout need not look at each pair of its services
-    others = list(filter(None, map(case.rollouts_by_id.get, sorted(version.about))))
+    others = list(filter(None, map(peers.rollouts_by_id.get, sorted(version.about))))
     if not version.baked_anywhere:
         return others
     down = [other for other in others if recovery.fails_on_new_and_previous_version(version, other)]
@@ -304,37 +337,13 @@ def _services_that_may_delay_version(
         until = (
             time_last_up_before_update(version, down[0].service.id) or 0.0
         ) + MAX_WAIT_FOR_ONE_DOWN_SERVICE
-        if case.context.now >= until:
+        if rollout.context.now >= until:
             return []
-        case.rollout.wake.append(until)
+        rollout.wake.append(until)
     return down
 
 
-def _hold_until_other_service_is_up(
-    binding: Binding, version: SecretVersion, other: ServiceRollout
-) -> Hold | None:
-    name = other.service.name
-    if recovery.fails_on_new_and_previous_version(version, other):
-        message = (
-            f"waits until {name} is up again: it fails with and without {version.docker_name}, so"
-            " new tasks may not start here either"
-        )
-        return binding.make_hold(Reason.TRIED_ALONE, message)
-    # A task that never becomes healthy looks like a slow starter, until it has had its time.
-    is_canary = do_deploys_keep_tasks_from_starting(other.service, version, other.context)
-    has_begun = (
-        version.is_rolling_to(binding.service.id)
-        or (binding.service.id, version.id) in other.context.memory.trials
-    )
-    if is_canary and not has_begun:
-        message = f"{version.docker_name} must first work on {name}, whose tasks deploys replace"
-        return binding.make_hold(Reason.WAITING_FOR_WAVE, message, steps=STOP_DEPLOYS)
-    return None
-
-
-def _can_try_suspect_alone(
-    case: AdmissionInput, rollout: ServiceRollout, suspect: SecretVersion
-) -> bool:
+def _can_try_suspect_alone(peers: Peers, rollout: ServiceRollout, suspect: SecretVersion) -> bool:
     """Return whether the service is likely to get an update that changes only ``suspect``.
 
     It is not if the service is held, has already had that try, or is unhealthy with nothing under
@@ -347,18 +356,20 @@ def _can_try_suspect_alone(
         return False  # it has had its try, or the suspect is superseded
     if is_restart_held(rollout, binding):
         return False
-    if exceeds_max_services(case, binding) and not is_exempt_from(Gate.APPROVAL, binding):
+    if exceeds_max_services(peers, binding, rollout.context) and not is_exempt_from(
+        Gate.APPROVAL, binding
+    ):
         return False  # the other services wait for the same approval, and should say so
     stopped = rollout.status.phase in (Phase.FAILED, Phase.BLOCKED, Phase.ROLLING_BACK)
     if not (rollout.lacks_tasks_while_not_updating or stopped):
         return True
     # The try needs a healthy service, so something must be under way that may restore this one.
     return (
-        rollout.is_in_progress or rollout.verdict_pending or _can_send_rollback_now(case, rollout)
+        rollout.is_in_progress or rollout.verdict_pending or _can_send_rollback_now(peers, rollout)
     )
 
 
-def _can_send_rollback_now(case: AdmissionInput, rollout: ServiceRollout) -> bool:
+def _can_send_rollback_now(peers: Peers, rollout: ServiceRollout) -> bool:
     """Return whether the service is due for a rollback that can be sent now.
 
     A pause may hold the rollback. So may the backoff for an update that keeps being reverted.
@@ -366,71 +377,63 @@ def _can_send_rollback_now(case: AdmissionInput, rollout: ServiceRollout) -> boo
     for binding in rollout.bindings.values():
         is_due = binding.is_rollback and binding.swap
         if is_due and not (
-            _hold_if_paused(case, binding) or _hold_if_repeatedly_reverted(case, binding)
+            _hold_if_paused(peers, rollout, binding)
+            or _hold_if_repeatedly_reverted(rollout, binding)
         ):
             return True
     return False
 
 
-def _hold_if_restart_may_harm(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return hold_if_restart_may_harm(case.rollout, binding)
-
-
-def _hold_if_window_closed(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_window_closed(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold a change outside ``rollout.windows``, unless it is urgent or approved for any time.
 
     A change is urgent if the service would fail without it, as with a rollback.
     """
-    opening = next_window_opening(case.context.rollout.windows, case.context.now)
+    opening = next_window_opening(rollout.context.rollout.windows, rollout.context.now)
     if opening is None or is_exempt_from(Gate.WINDOW, binding):
         return None
-    if is_approved_outside_windows(binding.wanted, case.context.swarm):
+    if is_approved_outside_windows(binding.wanted, rollout.context.swarm):
         return None
     message = f"waits for the next window, at {timestamp(opening)} (rollout.windows)"
     return binding.make_hold(Reason.WINDOW_CLOSED, message, until=opening)
 
 
-def _hold_retry_after_failed_start(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_retry_after_failed_start(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
 
     The retry needs a timer, because Swarm sends no event when the cause is gone, for example when
     an image registry is reachable again.
     """
-    if case.latest_block is None or not is_retry_after_failed_task_start(binding):
+    if rollout.latest_block is None or not is_retry_after_failed_task_start(binding):
         return None
-    version, block = case.latest_block
+    version, block = rollout.latest_block
     service = binding.service
     if block.again:
         return None  # the retry has begun
-    if case.context.swarm.has_no_node_for(service):
-        # ``_hold_if_no_node_fits`` has let it pass: it starts no task, and so is no retry
+    if rollout.context.swarm.has_no_node_for(service):
+        # ``hold_if_no_node_takes_task`` has let it pass: it starts no task, and so is no retry
         return None
     if version.id in service.secret_ids and not _would_add_second_pending_task_to_slot(
-        case.rollout, binding, block
+        rollout, binding, block
     ):
         return None  # the service is still on the blocked version, so this change is no retry
     message = f"{block.why}; it is tried again"
-    if case.rollout.observed.has_tasks_that_cannot_start:
+    if rollout.observed.has_tasks_that_cannot_start:
         # Even its present tasks do not start, and with stop-first each retry would stop one more.
         return binding.make_hold(block.reason, f"{message} once {service.name} has its tasks")
-    retry_at = _retry_time_after_failed_start(case, binding, version, block)
-    if case.context.now >= retry_at:
-        return None
-    return binding.make_hold(block.reason, f"{message} at {timestamp(retry_at)}", until=retry_at)
 
-
-def _retry_time_after_failed_start(
-    case: AdmissionInput, binding: Binding, version: SecretVersion, block: BlockedRollout
-) -> float:
-    context = case.context
-    changed = block.fingerprint != hash_of_task_start_conditions(case.rollout)
+    context = rollout.context
+    changed = block.fingerprint != hash_of_task_start_conditions(rollout)
     first, longest = (
         RETRY_DELAYS_AFTER_CHANGE if changed or binding.is_expiring else BLOCKED_RETRY_DELAYS
     )
     if not changed:
         first += context.rollout.bake  # the rollback bakes first
     blocked_at = context.memory.event_time(version.id, parse_seconds(block.at), context.now)
-    return blocked_at + backoff_delay(block.tries, first, longest)
+    retry_at = blocked_at + backoff_delay(block.tries, first, longest)
+    if rollout.context.now >= retry_at:
+        return None
+    return binding.make_hold(block.reason, f"{message} at {timestamp(retry_at)}", until=retry_at)
 
 
 def _would_add_second_pending_task_to_slot(
@@ -446,7 +449,7 @@ def _would_add_second_pending_task_to_slot(
     if not (block.is_rollback and waits_for_node):
         return False
     running = [task for task in rollout.observed.tasks if task.running]
-    if binding.is_expiring and has_task_on_current_version(rollout, binding):
+    if binding.is_expiring and rollout.runs_on(binding.current):
         return False  # the tasks that did find a node would be locked out
     if binding.wanted is None or not running:
         return True
@@ -454,10 +457,10 @@ def _would_add_second_pending_task_to_slot(
     return not all(binding.wanted.id in task.secret_ids for task in running)
 
 
-def _hold_if_drifted(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_drifted(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """With ``on_drift: hold``, leave a service on the version that somebody moved it to."""
     service, wanted = binding.service, binding.wanted
-    if not case.context.rollout.holds_drift or is_exempt_from(Gate.DRIFT, binding):
+    if not rollout.context.rollout.holds_drift or is_exempt_from(Gate.DRIFT, binding):
         return None
     if binding.on_alias:
         return None  # deploys are expected to name the alias
@@ -467,10 +470,10 @@ def _hold_if_drifted(case: AdmissionInput, binding: Binding) -> Hold | None:
     return binding.make_hold(Reason.DRIFTED, message)
 
 
-def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold | None:
+def _hold_if_repeatedly_reverted(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     """Hold, with backoff, an update that another tool or Swarm reverts again and again."""
     service, swap = binding.service, binding.swap
-    context, now = case.context, case.context.now
+    context, now = rollout.context, rollout.context.now
     until = _when_reverted_update_may_be_resent(binding, context)
     if swap is None or until is None:
         return None
@@ -481,7 +484,7 @@ def _hold_if_repeatedly_reverted(case: AdmissionInput, binding: Binding) -> Hold
 
     if binding.has_invalid_credential:
         # Replacements that took turns would each fail for the other dead credential (I17).
-        until = max(until, _when_credential_replacement_may_be_resent(case.rollout))
+        until = max(until, _when_credential_replacement_may_be_resent(rollout))
     if now >= until:
         return None
     visible_at = context.last_update_by_service[service.id] + UPDATE_VISIBLE_AFTER
@@ -536,28 +539,28 @@ def _when_reverted_update_may_be_resent(binding: Binding, context: Context) -> f
     return sent_times[-1] + backoff_delay(repeats, FIRST_RESEND_DELAY, longest)
 
 
-def _hold_rollback_while_version_is_retried(case: AdmissionInput, binding: Binding) -> Hold | None:
-    return recovery.hold_rollback_until_another_task_fails(case.rollout, binding)
-
-
-ADMISSION_GATES = (
-    _hold_if_change_is_impossible,
-    _hold_if_state_config_is_missing,
-    _hold_if_version_unreadable,
-    _hold_if_paused,
-    _hold_if_job_would_rerun,
-    _hold_if_lease_unconfirmed,
-    _hold_if_no_node_fits,
-    _hold_if_other_update_runs,
-    _hold_if_version_failed_on_other_service,
-    _hold_if_release_failed,
-    _hold_if_version_is_suspect_on_other_service,
-    _hold_if_other_service_down,
-    _hold_if_restart_may_harm,  # before the window, so that an operator can act in time for it
-    _hold_if_window_closed,
-    _hold_retry_after_failed_start,
-    _hold_if_drifted,
-    _hold_if_repeatedly_reverted,
-    _hold_rollback_while_version_is_retried,
-    _hold_until_verdict_on_other_service,  # last, so that this brief hold hides no lasting one
-)
+def admission_gates(peers: Peers) -> Sequence[Callable[[ServiceRollout, Binding], Hold | None]]:
+    """Return the gates, in the order in which they apply."""
+    return (
+        _hold_if_change_is_impossible,
+        _hold_if_state_config_is_missing,
+        _hold_if_version_unreadable,
+        partial(_hold_if_paused, peers),
+        hold_to_avoid_rerunning_job,
+        _hold_if_lease_unconfirmed,
+        hold_if_no_node_takes_task,
+        _hold_if_other_update_runs,
+        partial(_hold_if_version_failed_on_other_service, peers),
+        hold_during_failed_release,
+        partial(_hold_if_version_is_suspect_on_other_service, peers),
+        partial(_hold_if_other_service_down, peers),
+        hold_if_restart_may_harm,  # before the window, so that an operator can act in time for it
+        _hold_if_window_closed,
+        _hold_retry_after_failed_start,
+        _hold_if_drifted,
+        _hold_if_repeatedly_reverted,
+        recovery.hold_rollback_until_another_task_fails,
+        partial(
+            _hold_until_verdict_on_other_service, peers
+        ),  # last, so that this brief hold hides no lasting one
+    )

@@ -7,17 +7,17 @@ seconds of the bake. Each rule yields a hold for every change that must wait.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from math import inf
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.admitting.case import (
+from bridge.decide.rollout.admitting.gates import (
     COMMAND_FIRST_MESSAGE,
-    AdmissionInput,
+    Peers,
     exceeds_max_services,
 )
 from bridge.decide.rollout.binding.bindings import Binding, rollback_if_newer_version_is_held
-from bridge.decide.rollout.binding.rollback import referenced_version_ids
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.verdict import crashed_before_update
@@ -25,7 +25,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause, version_ids_in_references
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 
@@ -35,28 +35,15 @@ MAX_WAIT_FOR_NEW_VERSION = 60.0
 _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
 
-def _hold_until_retry_is_due(case: AdmissionInput) -> Iterator[Hold]:
-    return recovery.hold_retries_not_yet_due(case.rollout)
-
-
-def _hold_until_spec_has_run(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
     """Keep a newer version from replacing one that has not run, while the service still works.
 
     Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
     until `db_v2` has run, or has failed and `api` has its tasks on `db_v1` again.
     """
-    rollout = case.rollout
-    open_secrets = {change.secret for change in rollout.status.changes}
-    if not any(binding.name in open_secrets for binding in rollout.ready):
-        return
-    if any(is_exempt_from(Gate.BAKE, binding) for binding in rollout.ready):
-        return
-    if _would_update_risk_working_tasks(rollout):
-        versions = _join_docker_secret_names(rollout, open_secrets)
-        message = f"the rollout of {versions} to {rollout.service.name} is not finished"
-        for binding in rollout.ready:
-            yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
+    if _replaces_open_version(rollout) and _would_update_risk_working_tasks(rollout):
+        yield from _hold_until_open_rollout_has_finished(rollout)
 
 
 def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
@@ -81,14 +68,13 @@ def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
     return status.in_flight and rollout.context.now < has_run_at
 
 
-def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold new changes until the service has finished its rollback, or proved its latest update.
 
     Swarm can roll back only to the previous spec, so that spec must be one that works. Two kinds of
     change go ahead of the others: a rollback, and the replacement of a version that may be making
     the service fail.
     """
-    rollout = case.rollout
     rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
     cures = {
         binding.name
@@ -101,23 +87,21 @@ def _hold_to_try_one_candidate_at_a_time(case: AdmissionInput) -> Iterator[Hold]
         message = f"waits until {rollout.service.name} is rolled back"
         yield from _hold_changes_of_other_secrets(rollbacks, rollout, message)
     elif cures and not _may_fail_regardless_of_rollout(rollout):
-        message = f"waits until {_join_docker_secret_names(rollout, cures)} is replaced"
+        causes = ", ".join(v.docker_name for v in rollout.versions if v.secret in cures)
+        message = f"waits until {causes} is replaced"
         yield from _hold_changes_of_other_secrets(cures, rollout, message)
-    elif not cures and _has_unproven_update(rollout):
-        yield from _hold_until_open_rollout_is_proved(rollout)
+    elif _has_unproven_update(rollout) and not _replaces_open_version(rollout):
+        yield from _hold_until_open_rollout_has_finished(rollout)
 
 
 def _hold_changes_of_other_secrets(
     first: set[str], rollout: ServiceRollout, message: str
 ) -> Iterator[Hold]:
     for binding in rollout.ready:
-        if binding.name in first:
-            continue
         # A suspect joins the update only if the spec would stay broken without it.
         gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
-        if is_exempt_from(gate, binding):
-            continue
-        yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
+        if binding.name not in first and not is_exempt_from(gate, binding):
+            yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
 def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
@@ -135,9 +119,7 @@ def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
 
 def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Binding) -> bool:
     """Return whether a change replaces a version that may be keeping the service down."""
-    if binding.current is None:
-        return False
-    record = binding.current.open_rollout_record(binding.service.id)
+    record = binding.current.open_rollout_record(binding.service.id) if binding.current else None
     if record is None:
         return False
     if rollout.is_in_progress:
@@ -162,40 +144,34 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     return status.in_flight or baking or rollout.verdict_pending
 
 
-def _hold_until_open_rollout_is_proved(rollout: ServiceRollout) -> Iterator[Hold]:
-    """Hold the service's pending changes until it has proved the version that it got last.
+def _replaces_open_version(rollout: ServiceRollout) -> bool:
+    return not rollout.ready_names.isdisjoint(change.secret for change in rollout.status.changes)
 
-    Hold nothing if one change is too urgent to wait, such as the replacement of an expiring
-    credential. That update restarts the tasks and spoils the proof anyway, so the other changes
-    join it. Also hold nothing if a change replaces the unproven version itself.
+
+def _hold_until_open_rollout_has_finished(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold all pending changes, unless one is too urgent, as that of an expiring credential is.
+
+    Its update restarts the tasks and spoils the proof anyway, so the other changes join it.
     """
-    open_secrets = {change.secret for change in rollout.status.changes}
-    if any(binding.name in open_secrets for binding in rollout.ready):
-        return  # a newer version replaces the candidate
-
-    candidates = _join_docker_secret_names(rollout, open_secrets)
-    message = f"the rollout of {candidates} to {rollout.service.name} is not finished"
-    interrupting = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
-    if interrupting:
-        for binding in interrupting:
+    versions = ", ".join(change.version.docker_name for change in rollout.status.changes)
+    message = f"the rollout of {versions} to {rollout.service.name} is not finished"
+    urgent = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
+    if not urgent:
+        yield from (
+            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
+        )
+    elif not _replaces_open_version(rollout):
+        for binding in urgent:
             rollout.add_notice_if_expiry_overrides_hold(binding, message)
-        return
-    for binding in rollout.ready:
-        yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _join_docker_secret_names(rollout: ServiceRollout, secrets: set[str]) -> str:
-    names = [version.docker_name for version in rollout.versions if version.secret in secrets]
-    return ", ".join(names)
-
-
-def _hold_other_changes_to_try_urgent_suspect(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_other_changes_to_try_urgent_suspect(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the service's other changes, so that it can try an urgently needed suspect alone.
 
     The service needs a suspect urgently if it may never recover without that version, for example
     because its present credential has expired.
     """
-    ready = case.rollout.ready
+    ready = rollout.ready
     if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
         return
     for binding in ready:
@@ -219,13 +195,12 @@ def _wanted_version_repeats_earlier_value(binding: Binding) -> bool:
     return binding.wanted is not None and bool(binding.wanted.same)
 
 
-def _hold_to_try_suspects_one_at_a_time(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_try_suspects_one_at_a_time(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold suspect versions so that the service tries one at a time, and only while healthy.
 
     Only then does a failure show that the suspect is the cause. Changes to versions that are not
     suspects go first. A suspect is not held if the service may never recover without it.
     """
-    rollout = case.rollout
     suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
     # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
     suspects.sort(key=_wanted_version_repeats_earlier_value)
@@ -278,52 +253,36 @@ def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
     return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURE_CAUSES)
 
 
-def _hold_if_rollback_credential_may_be_lost(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_if_rollback_credential_may_be_lost(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold a rollback while it is unclear whether the credential to return to is lost.
 
     One lookup in Vault has suggested that the credential's lease is gone. The service's whole
     update is held until a second lookup confirms or refutes that.
     """
-    ready = case.rollout.ready
-    for doubt in _holds_of_possibly_lost_rollback_targets(ready):
-        for binding in ready:
-            yield binding.make_hold(doubt.reason, doubt.message, waits=True)
+    for swap in (b.swap for b in rollout.ready if b.is_rollback and b.swap):
+        for version_id in (swap.to_id, *version_ids_in_references(swap.restore or ())):
+            doubt = rollout.bindings[swap.secret].target.unproven.get(version_id)
+            if doubt and doubt.reason == Reason.LOOKING_AGAIN:
+                yield from (
+                    b.make_hold(doubt.reason, doubt.message, waits=True) for b in rollout.ready
+                )
 
 
-def _holds_of_possibly_lost_rollback_targets(ready: Sequence[Binding]) -> Iterator[Hold]:
-    """Yield a hold for each credential that a rollback would restore, but whose lease seems gone.
-
-    The hold lasts until a second lookup in Vault decides.
-    """
-    for binding in ready:
-        if not (binding.is_rollback and binding.swap):
-            continue
-        for version_id in (binding.swap.to_id, *referenced_version_ids(binding.swap.restore)):
-            hold = binding.target.unproven.get(version_id)
-            if hold and hold.reason == Reason.LOOKING_AGAIN:
-                yield hold
-
-
-def _hold_if_another_change_is_about_to_join(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_if_another_change_is_about_to_join(
+    peers: Peers, rollout: ServiceRollout
+) -> Iterator[Hold]:
     """Hold the service's update briefly if a further change is about to be ready for it.
 
     One update can then carry both. The further change may be a version that is being created, the
     replacement of a credential that may be lost, or the result of an operator's request.
     """
-    rollout = case.rollout
-    if rollout.rolls_back:
-        # A rollback waits only for a new version of its own secret, which may make it needless.
-        awaited = rollout.ready
-        has_request = False
-    else:
-        awaited = list(rollout.bindings.values())
-        has_request = not case.secrets_with_request.isdisjoint(rollout.bindings)
-
-    if any(_is_new_version_being_created(binding, case.context) for binding in awaited):
+    # A rollback waits only for a new version of its own secret, which may make it needless.
+    awaited = rollout.ready if rollout.rolls_back else rollout.bindings.values()
+    if any(_is_new_version_being_created(binding, rollout.context) for binding in awaited):
         message = "waits for the newest version to be mirrored"
     elif any(binding.credential_may_be_lost for binding in awaited):
         message = "waits for Vault to confirm whether another of its credentials is lost"
-    elif has_request:
+    elif not (rollout.rolls_back or peers.secrets_with_request.isdisjoint(rollout.bindings)):
         message = COMMAND_FIRST_MESSAGE
     else:
         return
@@ -340,35 +299,35 @@ def _is_new_version_being_created(binding: Binding, context: Context) -> bool:
     version, target = binding.wanted, binding.target
     if target.create is not None:
         return True
-    if version is None:
-        return False
-    hold = target.unproven.get(version.id)
-    if hold is None or not hold.waits:
+    hold = target.unproven.get(version.id) if version else None
+    if not (version and hold and hold.waits):
         return False
     created_at = context.memory.event_time(version.id, version.created, context.now)
     return context.now < created_at + MAX_WAIT_FOR_NEW_VERSION
 
 
-def _hold_to_batch_further_changes(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_to_batch_further_changes(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the service's changes until no new one has arrived for ``rollout.settle`` seconds.
 
     Changes that arrive close together then share one update.
 
     The wait ends at most ``settle_max`` seconds after the first change.
     """
-    settings = case.context.rollout
+    settings = rollout.context.rollout
     if not settings.settle:
         return
-    if any(is_exempt_from(Gate.SETTLE, b) and not b.is_repair for b in case.rollout.ready):
+    if any(is_exempt_from(Gate.SETTLE, b) and not b.is_repair for b in rollout.ready):
         return  # all changes join an urgent update, unless that update is only a repair
-    ready = [binding for binding in case.rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
+    ready = [binding for binding in rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
     if not ready:
         return
-    first_seen_times = [_wanted_version_first_seen_at(binding, case.context) for binding in ready]
+    first_seen_times = [
+        _wanted_version_first_seen_at(binding, rollout.context) for binding in ready
+    ]
     until = min(
         max(first_seen_times) + settings.settle, min(first_seen_times) + settings.settle_max
     )
-    if case.context.now >= until:
+    if rollout.context.now >= until:
         return
     message = "waits for further changes, to roll them out together (rollout.settle)"
     for binding in ready:
@@ -387,30 +346,34 @@ def _wanted_version_first_seen_at(binding: Binding, context: Context) -> float:
     return 0.0  # not Vault's current version, as in a rollback: there is nothing to wait for
 
 
-def _hold_for_approval(case: AdmissionInput) -> Iterator[Hold]:
+def _hold_for_approval(peers: Peers, rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold changes for approval if more than ``max_services`` services would be rolled.
 
     Rewriting every secret in Vault must not restart every service.
     """
-    setting = f"limits.max_services is {case.context.desired.max_services}"
-    for binding in case.rollout.ready:
-        if not exceeds_max_services(case, binding):
+    setting = f"limits.max_services is {rollout.context.desired.max_services}"
+    for binding in rollout.ready:
+        if not exceeds_max_services(peers, binding, rollout.context):
             continue
         if is_exempt_from(Gate.APPROVAL, binding):
-            case.rollout.add_notice_if_expiry_overrides_hold(binding, setting)
+            rollout.add_notice_if_expiry_overrides_hold(binding, setting)
         else:
-            message = f"{case.unapproved_count} services would be rolled, and {setting}"
+            message = f"{peers.unapproved_count} services would be rolled, and {setting}"
             yield binding.make_hold(Reason.NEEDS_APPROVAL, message)
 
 
-ADMISSION_RULES = (
-    _hold_for_approval,  # first, or others would wait for the turn of a change that it then holds
-    _hold_until_retry_is_due,
-    _hold_until_spec_has_run,
-    _hold_to_try_one_candidate_at_a_time,
-    _hold_other_changes_to_try_urgent_suspect,
-    _hold_to_try_suspects_one_at_a_time,
-    _hold_if_rollback_credential_may_be_lost,
-    _hold_if_another_change_is_about_to_join,
-    _hold_to_batch_further_changes,
-)
+def admission_rules(peers: Peers) -> Sequence[Callable[[ServiceRollout], Iterable[Hold]]]:
+    """Return the rules, in the order in which they apply."""
+    return (
+        partial(
+            _hold_for_approval, peers
+        ),  # first, or others would wait for the turn of a change that it then holds
+        recovery.hold_retries_not_yet_due,
+        _hold_until_spec_has_run,
+        _hold_to_try_one_candidate_at_a_time,
+        _hold_other_changes_to_try_urgent_suspect,
+        _hold_to_try_suspects_one_at_a_time,
+        _hold_if_rollback_credential_may_be_lost,
+        partial(_hold_if_another_change_is_about_to_join, peers),
+        _hold_to_batch_further_changes,
+    )

@@ -94,9 +94,7 @@ def hold_later_waves(
                 pending_waves[version.id] = _first_pending_wave(
                     version, waves, users[version.secret], refused
                 )
-    if not pending_waves:
-        return
-    for rollout in rollouts:
+    for rollout in (rollout for rollout in rollouts if rollout.ready):
         rollout.defer_changes(_hold_until_earlier_waves_have_baked(rollout, pending_waves))
 
 
@@ -122,12 +120,9 @@ def _name_of_server_trying_version(
     version: SecretVersion, users: Sequence[ServiceRollout]
 ) -> str | None:
     """Return the name of a server or worker that is trying the version, or is about to."""
-    for rollout in users:
-        service = rollout.service
-        is_pending = service.desired_tasks and not _is_service_done_trying_version(rollout, version)
-        if is_pending and _is_rollout_advancing(rollout, version.secret):
-            return service.name
-    return None
+    servers = (rollout for rollout in users if rollout.service.desired_tasks)
+    pending = (r for r in servers if not _is_service_done_trying_version(r, version))
+    return next((r.service.name for r in pending if _is_rollout_advancing(r, version.secret)), None)
 
 
 def _changes_subject_to_waves(
@@ -226,5 +221,4 @@ def _is_service_done_trying_version(rollout: ServiceRollout, version: SecretVers
 
 
 def _is_rollout_advancing(rollout: ServiceRollout, name: str) -> bool:
-    is_ready = any(binding.name == name for binding in rollout.ready)
-    return is_ready or outlook_of(rollout, name) == RolloutOutlook.ADVANCING
+    return name in rollout.ready_names or outlook_of(rollout, name) == RolloutOutlook.ADVANCING

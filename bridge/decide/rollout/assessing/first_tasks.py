@@ -13,7 +13,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.target import SecretTarget
@@ -82,10 +81,8 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
     if rollout.bindings[version.secret].target.good_version_before(version, service.id):
         return True
     # A service that was taken over while it was at 0 can return to its hand-made secret.
-    former_ids: set[str] = set()
-    for change in rollout.status.changes:
-        if change.secret == version.secret:
-            former_ids |= change.baseline_ids
+    record = version.open_rollout_record(service.id)
+    former_ids = record.baseline_ids if record else ()
     return any(swarm.exists(each) and each not in swarm.version_by_id for each in former_ids)
 
 
@@ -103,7 +100,7 @@ def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: Secre
         or service.is_inconsistent
     ):
         return False
-    if has_same_value_as_proven_version(rollout, version):
+    if rollout.bindings[version.secret].has_proven_value(version):
         return False
     changes = rollout.status.changes
     if not all(change.began_without_tasks for change in changes):
@@ -111,13 +108,10 @@ def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: Secre
     if changes and (rollout.verdict_pending or service.runs_to_completion):
         return False  # it was scaled up, and the rollout step judges it in this cycle
     # A credential that has ended explains any crash.
-    if any(
-        other.target.presumed_expired_ids & rollout.service.secret_ids
-        for other in rollout.bindings.values()
-    ):
-        return False
     return not any(
-        other.has_invalid_credential or other.credential_may_be_lost
+        other.has_invalid_credential
+        or other.credential_may_be_lost
+        or other.target.presumed_expired_ids & service.secret_ids
         for other in rollout.bindings.values()
     )
 
@@ -205,21 +199,16 @@ def quarantine_failed_alias_version(
     `db_v2` to `api` again. The quarantine moves `web` too. Nothing is quarantined if there is no
     older good version to return to.
     """
-    staying = {}
-    for rollout in rollouts:
-        binding = rollout.bindings[target.secret.name]
-        version = binding.current
-        if version and binding.on_alias and not version.is_quarantined_for(rollout.service.id):
-            staying[version.id] = version
-    for version in staying.values():
-        failures = version.quarantine_messages(QuarantineCause.FAILURE)
-        if (
-            version.is_rollout_complete
-            or not failures
-            or not target.good_version_before(version, "")
-        ):
+    for version in target.all_versions:
+        if not version.quarantined or version.is_rollout_complete:
             continue
-        if version.id in context.swarm.version_ids_held_by_aliases:
+        failures = version.quarantine_messages(QuarantineCause.FAILURE)
+        if not failures or version.id not in context.swarm.version_ids_held_by_aliases:
+            continue
+        bindings = (rollout.bindings[version.secret] for rollout in rollouts)
+        staying = (b.service for b in bindings if b.on_alias and b.current == version)
+        is_in_use = not all(version.is_quarantined_for(service.id) for service in staying)
+        if is_in_use and target.good_version_before(version, ""):
             mark = Quarantine(
                 QuarantineCause.FAILURE, timestamp(context.now), next(iter(failures.values()))
             )

@@ -21,7 +21,6 @@ from itertools import chain
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery, review, verdict
-from bridge.decide.rollout.judging.adopted import lift_quarantines_set_by_adoption
 from bridge.decide.rollout.judging.reverted import judge_reverted_rollouts
 from bridge.decide.rollout.reporting import conditions
 from bridge.decide.rollout.service import ServiceRollout
@@ -140,7 +139,7 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
     rollout.wake += rollout.observed.wake
     records.record_skipped_rollouts(rollout)
     judge_reverted_rollouts(rollout)
-    lift_quarantines_set_by_adoption(rollout)
+    review.lift_quarantines_set_by_adoption(rollout)
     if rollout.status.failures and rollout.baked:
         # It has baked despite the quarantine, which shows nothing for a job or at 0 replicas.
         has_tasks = service.desired_tasks and not service.runs_to_completion
@@ -172,7 +171,8 @@ def _judge_service(rollout: ServiceRollout) -> RolloutStatus:
 
     # Tasks that are only behind their spec, as found below, do not make a service unhealthy.
     unhealthy = _has_finding_with_reason(rollout, Reason.SERVICE_UNHEALTHY)
-    placement.report_unplaced_tasks(rollout)
+    placement.report_down_for_lack_of_node(rollout)
+    placement.hold_if_paused_nodes_keep_old_tasks(rollout)
     for binding in rollout.bindings.values():
         conditions.report_outdated_tasks(rollout, binding)
         conditions.report_quarantine(rollout, binding)
@@ -190,11 +190,8 @@ def _is_leaving_quarantined_version(rollout: ServiceRollout) -> bool:
     service = rollout.service
     if not rollout.updating or service.update in ROLLED_BACK or service.previous is None:
         return False
-    for version_id in service.previous - service.secret_ids:
-        version = rollout.context.swarm.version_by_id.get(version_id)
-        if version and version.is_quarantined_for(service.id):
-            return True
-    return False
+    left = map(rollout.context.swarm.version_by_id.get, service.previous - service.secret_ids)
+    return any(version and version.is_quarantined_for(service.id) for version in left)
 
 
 def _has_finding_with_reason(rollout: ServiceRollout, *reasons: Reason) -> bool:
@@ -288,6 +285,21 @@ def _judge_open_rollout(rollout: ServiceRollout) -> RolloutStatus:
     return _report_progressing(rollout, forward)
 
 
+def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
+    """Return whether Swarm is still rolling out a version that is due to be rolled back.
+
+    The version was rejected by an operator, or has failed on another service. The running update
+    still counts towards ``max_in_flight`` (I7).
+
+    An update that has failed on this service too does not count, so return False for it. That
+    exception does not apply if an operator has rolled back all versions of the update.
+    """
+    changes = rollout.status.changes
+    by_operator = all(change.version.rolled_back for change in changes)
+    has_failed = not by_operator and bool(_why_rollout_has_failed(rollout, changes))
+    return rollout.updating and not has_failed
+
+
 def _exclude_already_baked_changes(
     rollout: ServiceRollout, changes: _Changes
 ) -> list[SecretChange]:
@@ -308,21 +320,6 @@ def _exclude_already_baked_changes(
         return list(changes)
     since = parse_seconds(latest.at) - short_bake_of(settings)
     return [change for change in changes if parse_seconds(change.record.at) > since]
-
-
-def _is_still_updating_to_rejected_version(rollout: ServiceRollout) -> bool:
-    """Return whether Swarm is still rolling out a version that is due to be rolled back.
-
-    The version was rejected by an operator, or has failed on another service. The running update
-    still counts towards ``max_in_flight`` (I7).
-
-    An update that has failed on this service too does not count, so return False for it. That
-    exception does not apply if an operator has rolled back all versions of the update.
-    """
-    changes = rollout.status.changes
-    by_operator = all(change.version.rolled_back for change in changes)
-    has_failed = not by_operator and bool(_why_rollout_has_failed(rollout, changes))
-    return rollout.updating and not has_failed
 
 
 def _status_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:

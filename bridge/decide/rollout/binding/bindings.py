@@ -38,6 +38,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.allowed import AllowedReferenceChanges, forbidden_change
 from bridge.model.swarm.service import Reference, Service
@@ -181,12 +182,27 @@ class Binding:
 
     def version_before(self, version: SecretVersion) -> SecretVersion | None:
         """Return the version that ``version`` has replaced in the service, or would replace."""
-        if version != self.current:
-            return self.current
+        return self._baseline_of(version) if version == self.current else self.current
+
+    def _baseline_of(self, version: SecretVersion) -> SecretVersion | None:
         baseline_ids = version.baseline_ids(self.service.id)
         if baseline_ids is None:  # a deploy has brought it
             return self.target.good_version_before(version, self.service.id)
         return next((v for v in self.target.all_versions if baseline_ids == {v.id}), None)
+
+    def has_proven_value(self, version: SecretVersion) -> bool:
+        """Return whether a version has the same bytes as the working version that it replaced.
+
+        That is common: patching one field in Vault gives every secret of the path a new version,
+        and a service that names the alias is rolled to it.
+        """
+        service_id = self.service.id
+        older = [other for other in self.target.versions if other.order < version.order]
+        former = self._baseline_of(version)
+        if former is None or former not in older or former.is_quarantined_for(service_id):
+            return False
+        has_worked = former.is_rollout_complete or former.has_baked(service_id)
+        return has_worked and former not in versions_with_other_bytes(version, older)
 
     def make_hold(
         self,
@@ -260,11 +276,7 @@ def bindings_by_service(
             binding = _with_alias_fields_set(
                 _with_hold_if_guard_would_refuse(binding, entries, context), context
             )
-            binding = _with_failure_on_unused_value_noted(binding, files, context)
-            if damage := spec_damage_of(service, target, binding.current, files, context):
-                binding = _with_repair_of_broken_spec(
-                    replace(binding, damage=damage), files, entries, context
-                )
+            binding = _with_damage_and_repair(binding, files, entries, context)
             if has_failures:
                 binding = _with_retry_that_may_end_outage(binding, files, context)
             by_service.setdefault(service.id, {})[secret.name] = binding
@@ -319,25 +331,22 @@ def _with_hold_if_guard_would_refuse(
     return binding
 
 
-def _with_failure_on_unused_value_noted(
-    binding: Binding, files: ServiceFiles, context: Context
-) -> Binding:
-    service, target = binding.service, binding.target
-    if fails_on_value_declared_unused(service, target, binding.current, files, context):
-        return replace(binding, fails_on_unused_value=True)
-    return binding
-
-
-def _with_repair_of_broken_spec(
+def _with_damage_and_repair(
     binding: Binding, files: ServiceFiles, entries: tuple[FileFields, ...], context: Context
 ) -> Binding:
-    """Return the binding with a way to repair the service's broken spec, if there is one.
+    """Return the binding with what is broken in the service's spec, and a way to repair that.
 
     If the change to the wanted version already repairs the spec, set ``is_repair``. Otherwise store
     a change to the last good version, if there is one, in ``repair``. That fallback is used if the
     wanted version is held.
     """
     current, wanted, swarm = binding.current, binding.wanted, context.swarm
+    if fails_on_value_declared_unused(binding.service, binding.target, current, files, context):
+        binding = replace(binding, fails_on_unused_value=True)
+    damage = spec_damage_of(binding.service, binding.target, current, files, context)
+    if damage is None:
+        return binding
+    binding = replace(binding, damage=damage)
     if (
         binding.names_removed_secret
         and binding.swap

@@ -11,14 +11,18 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.binding.operator_rollbacks import did_operator_roll_back_to_version
 from bridge.decide.services.files import ServiceFiles
 from bridge.decide.services.retired import is_retired, last_rollout_version_and_time
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
+from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.rollout import ROLLED_BACK
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
+from bridge.model.versions.labels import CHOSEN
 from bridge.model.versions.names import is_version_name
 
 
@@ -61,7 +65,8 @@ def _must_leave_retired_version(
 ) -> bool:
     if not is_retired(current, target):
         return False
-    if not did_operator_roll_back_to_version(current, service, target, context.swarm):
+    is_labelled = _has_operator_rollback_label(current, service.id, context.swarm)
+    if not (is_labelled or _spec_shows_manual_rollback(current, service, target)):
         return True
     # The version to which an operator went back is damage only if it is known not to work.
     return current.id in target.retired_ids or context.health_of(service).needs_repair
@@ -167,3 +172,49 @@ def versions_that_may_repair_spec(
         works_here = version.has_baked(service.id) and not version.quarantined
         if (version.is_rollout_complete or works_here) and may_have(version):
             yield version
+
+
+def _has_operator_rollback_label(version: SecretVersion, service_id: str, swarm: SwarmView) -> bool:
+    return CHOSEN + service_id in swarm.secret_by_id[version.id].labels
+
+
+def _spec_shows_manual_rollback(
+    version: SecretVersion, service: Service, target: SecretTarget
+) -> bool:
+    if service.update not in ROLLED_BACK or service.previous is None:
+        return False  # only an operator's rollback leaves a previous spec
+    for left in target.all_versions:
+        if left.id in service.previous and left.id != version.id:
+            # Undoing a repair restores the version of a stale deploy, which is nobody's choice.
+            return not left.only_undid_manual_change(service.id)
+    return False
+
+
+def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterator[Annotate]:
+    """Label each retired version to which an operator has rolled a service back, until it leaves.
+
+    After `docker service rollback`, the spec looks as if an old stack file had been deployed, which
+    the bridge would repair. Swarm shows the rollback only until the next write of the service, and
+    `resume` drops the quarantine. So the label records the operator's choice.
+    """
+    swarm = context.swarm
+    for version in target.all_versions:
+        for service in swarm.services_by_secret.get(version.id, ()):
+            if (
+                not _spec_shows_manual_rollback(version, service, target)
+                or version.id in target.retired_ids
+            ):
+                continue
+            if is_retired(version, target) and not _has_operator_rollback_label(
+                version, service.id, swarm
+            ):
+                why = f"an operator rolled {service.name} back to it"
+                put = {CHOSEN + service.id: timestamp(context.now)}
+                yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+        labelled = (
+            id_ for id_ in version.about if _has_operator_rollback_label(version, id_, swarm)
+        )
+        services = filter(None, map(swarm.service_by_id.get, labelled))
+        if drop := frozenset(CHOSEN + s.id for s in services if version.id not in s.secret_ids):
+            why = "a service that an operator rolled back to it has moved on"
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)

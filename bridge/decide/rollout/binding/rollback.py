@@ -77,12 +77,13 @@ class _RollbackInput:
     swarm: SwarmView
     record: RollRecord | None
 
-    @property
-    def service_id(self) -> str:
-        return self.service.id
+    def runs_on(self, version: SecretVersion) -> bool:
+        """Return whether a task of the service runs on a version."""
+        tasks = self.swarm.tasks_by_service.get(self.service.id, ())
+        return any(task.running and version.id in task.secret_ids for task in tasks)
 
     def quarantine_cause(self, version: SecretVersion) -> QuarantineCause | None:
-        mark = version.quarantines.get(self.service_id)
+        mark = version.quarantines.get(self.service.id)
         return mark.by if mark else None
 
     def older_usable_versions(self) -> list[SecretVersion]:
@@ -102,15 +103,10 @@ class _RollbackInput:
         was_baseline = self.record is not None and version.id in self.record.baseline_ids
         return replace(
             self.target.facts_of(version),
-            service_id=self.service_id,
-            service_had_it=was_baseline or version.has_baked(self.service_id),
+            service_id=self.service.id,
+            service_had_it=was_baseline or version.has_baked(self.service.id),
             is_newer=version in self.target.versions and self.current.order < version.order,
         )
-
-
-def referenced_version_ids(references: References | None) -> frozenset[str]:
-    """Return the ids of the versions that a spec's secret references point to."""
-    return version_ids_in_references(references or ())
 
 
 def _usable_baseline(case: _RollbackInput) -> References | None:
@@ -127,7 +123,7 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
     if record is None or record.is_rollback or record.baseline_ids & target.retired_ids:
         return None
     unusable = (version for version in target.versions if version.id in target.retired_ids)
-    if not record.before and any(version.has_baked(case.service_id) for version in unusable):
+    if not record.before and any(version.has_baked(case.service.id) for version in unusable):
         return None  # it has run with the file since, and a rollback must not take that away (I3)
     for version in target.versions:
         if version.id not in record.baseline_ids:
@@ -182,7 +178,7 @@ def _baseline_if_vault_lacks_its_versions(case: _RollbackInput) -> References | 
     then safer than the older versions that Vault does have, which may have been revoked long ago.
     """
     baseline, gone = _usable_baseline(case), {version.id for version in case.target.others}
-    return baseline if baseline and referenced_version_ids(baseline) <= gone else None
+    return baseline if baseline and version_ids_in_references(baseline) <= gone else None
 
 
 def _older_version_still_running(case: _RollbackInput) -> SecretVersion | None:
@@ -191,15 +187,11 @@ def _older_version_still_running(case: _RollbackInput) -> SecretVersion | None:
     This is for a service whose new tasks cannot start. A rollback to any other version would need
     new tasks too.
     """
-    tasks = case.swarm.tasks_by_service.get(case.service_id, ())
-    for version in case.older_usable_versions():
-        if any(task.running and version.id in task.secret_ids for task in tasks):
-            return version
-    return None
+    return next(filter(case.runs_on, case.older_usable_versions()), None)
 
 
 def _baseline_version(case: _RollbackInput) -> SecretVersion | None:
-    ids = referenced_version_ids(_usable_baseline(case))
+    ids = version_ids_in_references(_usable_baseline(case) or ())
     return next((version for version in case.older_usable_versions() if version.id in ids), None)
 
 
@@ -210,7 +202,7 @@ def _older_version_if_baseline_unusable(case: _RollbackInput) -> SecretVersion |
     that the service has had before. Return None if the baseline is suitable, or if the open rollout
     is already a rollback.
     """
-    service_id, baseline = case.service_id, _usable_baseline(case)
+    service_id, baseline = case.service.id, _usable_baseline(case)
     if baseline:
         return None
     had_file = any(
@@ -225,11 +217,11 @@ def _older_version_if_baseline_unusable(case: _RollbackInput) -> SecretVersion |
 
 
 def _newest_allowed_version(case: _RollbackInput) -> SecretVersion | None:
-    return case.target.version_for_service(case.service_id)
+    return case.target.version_for_service(case.service.id)
 
 
 def _older_good_version(case: _RollbackInput) -> SecretVersion | None:
-    return case.target.good_version_before(case.current, case.service_id)
+    return case.target.good_version_before(case.current, case.service.id)
 
 
 def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretVersion | None:
@@ -240,7 +232,7 @@ def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretV
     for `api`, but is still its rollback target. Return None if there is no such version.
     """
     current = case.current
-    mark = current.quarantine_for(case.service_id)
+    mark = current.quarantine_for(case.service.id)
     if mark and mark.by == QuarantineCause.OPERATOR:
         return None  # the version that the operator chose would fail again
     if mark and mark.by == QuarantineCause.SERVICE and current.is_rollout_complete:
@@ -291,6 +283,8 @@ def rollback_target(
     The first rule that finds a rollback target decides. If the service must leave a quarantined
     version and has nowhere to go, the ``Rollback`` has no target.
     """
+    if not (current.quarantined or current.blocked) or current not in target.versions:
+        return None
     block = current.blocked_rollout_to(service.id)
     mark = current.quarantine_for(service.id)
     if mark and current.id in target.ids_quarantined_by_adoption(service.id):
@@ -298,8 +292,10 @@ def rollback_target(
     if mark is None and (failure := _failure_elsewhere_to_avoid(service, current, swarm)):
         record = current.record_of_unproved_rollout(service.id)  # without tasks, it closed at once
         case = _RollbackInput(service, target, current, swarm, record)
-        return _rollback_from_version_that_failed_elsewhere(case, failure)
-    if not (block or mark) or current not in target.versions:
+        return _rollback_from_version_that_failed_elsewhere(
+            _without_withheld_versions(case), failure
+        )
+    if not (block or mark):
         return None
     record = current.open_rollout_record(service.id)
     case = _without_withheld_versions(_RollbackInput(service, target, current, swarm, record))
@@ -310,10 +306,11 @@ def _rollback_from_blocked_or_quarantined_version(
     case: _RollbackInput, block: BlockedRollout | None, mark: Quarantine | None
 ) -> Rollback | None:
     service, target, current = case.service, case.target, case.current
-    is_open = current.is_rolling_to(service.id)
-    if block and block.is_rollback and is_open:
+    if block and block.is_rollback and case.record:
         rollback = _rollback_from_first_matching_rule(TARGET_RULES_WHEN_BLOCKED, case, block.why)
-        if rollback and not _restores_expiring_credential(rollback, case):
+        # If only some new tasks cannot start, the others must not get an expiring credential.
+        is_expiring = rollback and rollback.version and rollback.version.id in target.urgent
+        if rollback and not (is_expiring and case.runs_on(current)):
             return rollback
     if (
         mark is None
@@ -332,7 +329,7 @@ def _rollback_from_blocked_or_quarantined_version(
 
 def _without_withheld_versions(case: _RollbackInput) -> _RollbackInput:
     """Add the withheld versions to the ids in ``ended``, which the rules skip (I15)."""
-    service_id, target, current = case.service_id, case.target, case.current
+    service_id, target, current = case.service.id, case.target, case.current
     others = (version for version in target.all_versions if version != current)
     ids = {v.id for v in others if withholding_cause(v, HandoutPurpose.ROLLBACK, case.facts_of(v))}
     wanted = target.suspect_version_to_try(service_id) or target.version_for_service(service_id)
@@ -354,7 +351,7 @@ def _failure_elsewhere_to_avoid(
     Only a service that has baked on a failed version keeps it. One that has tasks gets a verdict of
     its own. The result is None for a job that an update would run.
     """
-    if service.desired_tasks or service.update_would_rerun or not current.quarantined:
+    if service.desired_tasks or service.update_would_rerun:
         return None
     if current.is_rollout_complete or current.has_baked(service.id):
         return None
@@ -365,27 +362,12 @@ def _failure_elsewhere_to_avoid(
 
 
 def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str) -> Rollback | None:
-    if case.current not in case.target.versions:
-        return None
-    case = _without_withheld_versions(case)
     # This restarts no task, so it does not wait to see whether a newer version may follow at once.
     rollback = _rollback_from_first_matching_rule(_TARGET_RULES_WHEN_FAILED_ELSEWHERE, case, why)
     newest = _newest_allowed_version(case)
     if rollback or (newest and case.current.order < newest.order):
         return rollback
     return Rollback(why)
-
-
-def _restores_expiring_credential(rollback: Rollback, case: _RollbackInput) -> bool:
-    """Return whether a rollback moves running tasks to a credential that is about to expire.
-
-    This is asked when some new tasks cannot start, for example because one node lacks the memory or
-    the image. The tasks on the other nodes may already work with the new credential.
-    """
-    if rollback.version is None or rollback.version.id not in case.target.urgent:
-        return False
-    tasks = case.swarm.tasks_by_service.get(case.service_id, ())
-    return any(task.running and case.current.id in task.secret_ids for task in tasks)
 
 
 def _rollback_from_first_matching_rule(
@@ -396,7 +378,9 @@ def _rollback_from_first_matching_rule(
         if isinstance(choice, SecretVersion):
             baseline = _usable_baseline(case)
             return Rollback(
-                why, choice, baseline if referenced_version_ids(baseline) == {choice.id} else None
+                why,
+                choice,
+                baseline if version_ids_in_references(baseline or ()) == {choice.id} else None,
             )
         if choice is not None:
             return Rollback(why, restore=choice)

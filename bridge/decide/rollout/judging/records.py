@@ -14,21 +14,22 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.rollback import References
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.recovery import highest_retry_count, is_retry_without_verdict
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
-from bridge.decide.rollout.situations.own_outage import (
+from bridge.decide.rollout.situations.availability import (
     label_saying_service_was_up,
     time_last_up_before_update,
 )
+from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
 from bridge.decide.services.trials import tasks_with_unexpected_exits
 from bridge.decide.services.unstarted import StartObstacle
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate
-from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
+from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import (
     BlockedRollout,
@@ -60,7 +61,6 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
     rollout record that is already stored with the same content is not written again.
     """
     service, at = rollout.service, timestamp(rollout.context.now)
-    latest = latest_blocked_rollout(rollout)
     # While a secret may be why tasks exit, their runs do not show how long a normal one takes.
     may_be_broken = rollout.status.changes or any(
         b.is_rollback or b.has_invalid_credential or b.damage for b in rollout.bindings.values()
@@ -74,9 +74,9 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
-        if latest and is_retry_after_failed_task_start(binding):
+        if rollout.latest_block and is_retry_after_failed_task_start(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
-            _, mark = latest
+            _, mark = rollout.latest_block
             retry = replace(mark, at=at, fingerprint="", is_rollback=False, again=True)
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
@@ -158,13 +158,9 @@ def _new_rollout_record(
     """
     service, swarm = rollout.service, rollout.context.swarm
     replaced = _rollout_record_if_unproven(rollout, binding.current)
-    inherited = None
-    if (
-        replaced
-        and binding.current
-        and _should_next_rollout_keep_baseline(replaced, binding.current)
-    ):
-        inherited = replaced.before
+    inherited = (
+        _baseline_to_keep(replaced, binding.current) if replaced and binding.current else None
+    )
     record = RollRecord(
         before=(),
         index=service.index,
@@ -194,19 +190,18 @@ def _new_rollout_record(
     )
 
 
-def _should_next_rollout_keep_baseline(record: RollRecord, version: SecretVersion) -> bool:
-    """Return whether the next rollout keeps the baseline of the unproven ``version`` it replaces.
+def _baseline_to_keep(record: RollRecord, version: SecretVersion) -> References | None:
+    """Return the baseline of the unproven ``version``, if the rollout that replaces it keeps that.
 
-    Say that a service went from v1 to v2, and gets v3 before it has proved v2. True means that a
-    failure of v3 leads back to v1, the baseline in ``record``. False means that it leads back to
-    v2.
+    Say that a service went from v1 to v2, and gets v3 before it has proved v2. A failure of v3 then
+    leads back to v1, the baseline in ``record``. With None, it leads back to v2.
     """
     if record.is_rollback:
-        return False
+        return None
     if record.untried and version.is_rollout_complete:
-        return False  # others proved it while this service had no task, so it is the baseline
+        return None  # others proved it while this service had no task, so it is the baseline
     # Of a removed version only a copy of the record is left, and the guard trusts no copy.
-    return not (record.before and version.removed)
+    return None if record.before and version.removed else record.before
 
 
 def _is_already_failing_before_update(
@@ -521,16 +516,6 @@ def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def was_file_field_update_reverted(version: SecretVersion, service: Service) -> bool:
-    """Return whether an update that changed only file fields was rolled back."""
-    record = version.open_rollout_record(service.id)
-    if record is None or record.baseline_ids != {version.id}:
-        return False
-    return service.update in ROLLED_BACK and SecretChange(
-        version, record
-    ).has_service_update_started(service)
-
-
 def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -> float | None:
     """Return when a service's rollout to any of these versions last began, finished or failed."""
     times: list[str] = []
@@ -574,16 +559,13 @@ def drop_records_of_failed_versions_never_run(
     for version in target.versions:
         if not version.failed_service_ids:
             continue
-        drop = set()
-        for service in (rollout.service for rollout in rollouts):
-            has_left = version.id not in service.secret_ids and not service.is_inconsistent
-            if has_left and version.is_unproved_for_lack_of_tasks(service.id):
-                drop.add(ROLL + service.id)
-        if drop:
+        services = (rollout.service for rollout in rollouts if not rollout.service.is_inconsistent)
+        left = (service.id for service in services if version.id not in service.secret_ids)
+        if drop := frozenset(
+            ROLL + id_ for id_ in left if version.is_unproved_for_lack_of_tasks(id_)
+        ):
             why = "the services without tasks have left it"
-            yield Annotate.for_version(
-                version, reason=Reason.SUPERSEDED, why=why, drop=frozenset(drop)
-            )
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
 
 
 def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:

@@ -16,8 +16,8 @@ from dataclasses import replace
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.availability import time_last_up_before_update
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.own_outage import time_last_up_before_update
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
@@ -346,10 +346,7 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
     A rollback that an operator requested does not count.
     """
     status = rollout.status
-    if not (
-        status.only_rolls_back
-        and any(c.matches_task_template(rollout.service) for c in status.changes)
-    ):
+    if not (status.only_rolls_back and rollout.is_latest_update_by_bridge):
         return False
     if failed_release_of(rollout):
         return False  # the update has brought that release too

@@ -40,11 +40,11 @@ def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
     service = rollout.service
     _lift_manual_rollbacks_to_failing_values(rollout)
     if service.update not in ROLLED_BACK:
-        judge_rollouts_undone_by_deploy(rollout)
+        _judge_rollouts_undone_by_deploy(rollout)
     elif service.previous is None:  # only an operator's rollback leaves a PreviousSpec
-        judge_swarm_rollback(rollout)
+        _judge_swarm_rollback(rollout)
     else:
-        quarantine_after_manual_rollback(rollout, service.previous)
+        _quarantine_after_manual_rollback(rollout, service.previous)
 
 
 def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
@@ -64,7 +64,7 @@ def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
                 rollout.reverted.add(version.secret)
 
 
-def judge_swarm_rollback(rollout: ServiceRollout) -> None:
+def _judge_swarm_rollback(rollout: ServiceRollout) -> None:
     """Give a verdict on the versions that Swarm has rolled back.
 
     The verdict is stored in a label. Otherwise the bridge would roll the same versions out again.
@@ -116,7 +116,7 @@ def _changes_to_judge_with_reverted_credential(
     ]
 
 
-def judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
+def _judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
     """Judge the rollouts that a deploy has undone by putting the service back on the alias.
 
     The deploy itself is no evidence against a version. The rollout has failed only if at least two
@@ -155,10 +155,8 @@ def _tasks_exited_despite_valid_credentials(
 
     Tasks that also had an invalid credential of another secret are left out.
     """
-    ended_ids: set[str] = set()
-    for binding in rollout.bindings.values():
-        if binding.name != version.secret:
-            ended_ids |= binding.target.retired_ids
+    others = (binding for binding in rollout.bindings.values() if binding.name != version.secret)
+    ended_ids = {version_id for other in others for version_id in other.target.retired_ids}
     exits = tasks_with_unexpected_exits(rollout.service, version, rollout.context)
     return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
@@ -218,7 +216,7 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
     records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
 
 
-def quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
+def _quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
     """Quarantine the versions that an operator's ``docker service rollback`` took from the spec.
 
     If a second rollback brings those versions back, lift their quarantine.
@@ -300,12 +298,9 @@ def _later_versions_skipped_for_same_value(
 ) -> list[SecretVersion]:
     """Return the later versions whose rollout the service skipped, as their value was the same."""
     kept_ids = {file.id for file in version.files.values()}
-    skipped = []
-    for other in rollout.bindings[version.secret].target.versions:
-        record = other.records.get(rollout.service.id)
-        if record and record.skipped and other.unchanged & kept_ids:
-            skipped.append(other)
-    return skipped
+    service_id = rollout.service.id
+    same = (v for v in rollout.bindings[version.secret].target.versions if v.unchanged & kept_ids)
+    return [v for v in same if service_id in v.records and v.records[service_id].skipped]
 
 
 def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:

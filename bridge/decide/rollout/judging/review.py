@@ -18,7 +18,7 @@ from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task, UpdateState
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Task, UpdateState
 from bridge.model.text.times import parse_seconds
 
 
@@ -210,3 +210,35 @@ def cancel_rollback(rollout: ServiceRollout) -> None:
             why = f"{service.name} has stayed up on it after all"
             records.lift_quarantine(rollout, version, why)
         rollout.reverted.add(version.secret)
+
+
+def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
+    """Lift a quarantine that an adoption has set, once the service runs on that version anyway.
+
+    Say that `pay` had `key_v2` when `key_v3` was adopted. `key_v3` is quarantined for `pay`, so
+    that moving in restarts nothing. If a deploy gives it to `pay`, the quarantine remains until the
+    new tasks have stayed up. So the bridge does not repeat a deploy that Swarm rolls back.
+    """
+    service = rollout.service
+    for binding in rollout.bindings.values():
+        target, current = binding.target, binding.current
+        if current is None or not current.quarantined:
+            continue
+        if current.id not in target.ids_quarantined_by_adoption(service.id):
+            continue
+        # A rollback from the next version must return to this one, however young its tasks are.
+        is_baseline = binding.swap is not None and not binding.is_rollback
+        if is_baseline or _has_stayed_up_on_version(rollout, current):
+            why = f"somebody has given it to {service.name}, which the adoption had left alone"
+            records.lift_quarantine(rollout, current, why)
+
+
+def _has_stayed_up_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    if service.update in UPDATE_IN_PROGRESS:
+        return False
+    if service.is_job:
+        return True  # none of its tasks stays up
+    tasks = [task for task in rollout.observed.tasks if version.id in task.secret_ids]
+    rollout.wake_when_tasks_are_steady(tasks)
+    return rollout.have_tasks_stayed_up(tasks, service.desired_tasks)

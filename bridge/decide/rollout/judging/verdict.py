@@ -4,9 +4,8 @@ Say that one update gives `api` both `db_v2` and `tls_v5`, and its tasks crash. 
 be the cause, so both become suspects. If `api` then crashes on `db_v2` alone, `db_v2` has failed.
 The versions of a unit count as one cause: see ``units.py``.
 
-``VERDICT_RULES`` is read from the top, and the first match decides. A ``BlamelessVerdict`` lets the
-version be rolled out again, or leaves it in the spec. Any other verdict sets the version aside for
-the service:
+If something else explains the failure, the version is rolled out again, or left in the spec.
+Otherwise it is set aside for the service:
 
 - ``QuarantineCause.FAILURE``: the version is the only possible cause, and goes to no further
   service.
@@ -20,13 +19,12 @@ module does not.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
-from enum import Enum, auto
 
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.recovery import steps_to_restart_if_swarm_gave_up
-from bridge.decide.rollout.judging.unchanged import has_same_value_as_proven_version
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.units import rest_of_failed_unit, unit_of
 from bridge.decide.services.hung import did_lost_node_stop_update
@@ -42,20 +40,6 @@ from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
-
-
-class BlamelessVerdict(Enum):
-    """The verdicts on a failed update that do not blame the version.
-
-    All other verdicts are values of ``QuarantineCause``.
-    """
-
-    NODE_LOST = auto()
-    NEVER_STARTED = auto()
-    TEMPLATE_CHANGED = auto()
-    LOCKED_OUT = auto()
-    BYSTANDER = auto()
-    PROVEN = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,30 +63,15 @@ class FailedUpdate:
     start_error: str = ""
     short_run: bool = field(default=False, kw_only=True)
 
+    @property
+    def was_unhealthy_before(self) -> bool:
+        """Whether the service was already failing before the update."""
+        return any(change.record.unhealthy for change in self.changes)
+
     def unit_of(self, version: SecretVersion) -> set[str]:
         """Return the names of the secrets that share the verdict on a version, and its own."""
         changes = (*self.rollout.status.changes, *self.changes)
         return unit_of(self.rollout, version, (change.version for change in changes))
-
-
-def _was_node_lost(failure: FailedUpdate, _: SecretVersion) -> bool:
-    rollout = failure.rollout
-    return failure.reverted and did_lost_node_stop_update(rollout.service, rollout.observed)
-
-
-def _did_task_never_start(failure: FailedUpdate, _: SecretVersion) -> bool:
-    return bool(failure.start_error)
-
-
-def _was_task_template_changed_by_others(failure: FailedUpdate, _: SecretVersion) -> bool:
-    service = failure.rollout.service
-    return not (
-        failure.reverted or any(change.matches_task_template(service) for change in failure.changes)
-    )
-
-
-def _had_invalid_credential_of_other_secret(failure: FailedUpdate, version: SecretVersion) -> bool:
-    return _invalid_credential_of_other_secret(failure, version) is not None
 
 
 def _invalid_credential_of_other_secret(
@@ -134,15 +103,7 @@ def _is_version_proven(failure: FailedUpdate, version: SecretVersion) -> bool:
     updated = {change.secret for change in failure.changes}
     updated |= {v.secret for v in failure.rollout.versions if v.is_rolling_to(service_id)}
     has_company = bool(updated - {version.secret})
-    return has_company and has_same_value_as_proven_version(failure.rollout, version)
-
-
-def _is_proven_but_reverted_with_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
-    return (
-        failure.reverted
-        and _is_version_proven(failure, version)
-        and _did_update_bring_another_candidate(failure, version)
-    )
+    return has_company and failure.rollout.bindings[version.secret].has_proven_value(version)
 
 
 def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
@@ -163,22 +124,11 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     never_baked = any(
         v.open_rollout_record(service_id) for v in versions if v.order < version.order
     )
-    failed_before = _was_service_unhealthy_before_update(failure, version) or crashed_before_update(
-        rollout, failure.changes
-    )
+    failed_before = failure.was_unhealthy_before or crashed_before_update(rollout, failure.changes)
     if not (never_baked or failed_before):
         return False
-    unit = failure.unit_of(version)
-    for name, binding in rollout.bindings.items():
-        if name in unit or pause_of(rollout.context.swarm.pauses, name):
-            continue
-        if binding.swap or binding.has_invalid_credential or binding.credential_may_be_lost:
-            return True
-    return False
-
-
-def _was_service_unhealthy_before_update(failure: FailedUpdate, _: SecretVersion) -> bool:
-    return any(change.record.unhealthy for change in failure.changes)
+    others = _unpaused_bindings(rollout, besides=failure.unit_of(version))
+    return any(b.swap or b.has_invalid_credential or b.credential_may_be_lost for b in others)
 
 
 def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
@@ -196,11 +146,6 @@ def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChang
     return False
 
 
-def _was_suspect_tried_alone(failure: FailedUpdate, version: SecretVersion) -> bool:
-    mark = version.quarantines.get(failure.rollout.service.id)
-    return mark is not None and mark.tried
-
-
 def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Return whether the service is down, so that another secret's new value joins its rollback.
 
@@ -210,12 +155,13 @@ def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: Secre
     if not rollout.health.is_down or version.is_quarantined_for(rollout.service.id):
         return False
     updated = {change.secret for change in failure.changes}
-    for name, binding in rollout.bindings.items():
-        if name in updated or pause_of(rollout.context.swarm.pauses, name):
-            continue
-        if binding.candidate and not binding.candidate.quarantined:
-            return True
-    return False
+    others = _unpaused_bindings(rollout, besides=updated)
+    return any(other.candidate and not other.candidate.quarantined for other in others)
+
+
+def _unpaused_bindings(rollout: ServiceRollout, besides: set[str]) -> list[Binding]:
+    others = (binding for name, binding in rollout.bindings.items() if name not in besides)
+    return [other for other in others if not pause_of(rollout.context.swarm.pauses, other.name)]
 
 
 def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
@@ -244,73 +190,63 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
     return False
 
 
-VERDICT_RULES: Sequence[
-    tuple[Callable[[FailedUpdate, SecretVersion], bool], BlamelessVerdict | QuarantineCause]
-] = (
-    (_was_node_lost, BlamelessVerdict.NODE_LOST),
-    (_did_task_never_start, BlamelessVerdict.NEVER_STARTED),
-    (_was_task_template_changed_by_others, BlamelessVerdict.TEMPLATE_CHANGED),
-    (_had_invalid_credential_of_other_secret, BlamelessVerdict.LOCKED_OUT),
-    (_is_proven_but_reverted_with_candidate, BlamelessVerdict.BYSTANDER),
-    (_is_version_proven, BlamelessVerdict.PROVEN),
-    (_other_secret_may_be_cause, QuarantineCause.SUSPECT),
-    (_was_service_unhealthy_before_update, QuarantineCause.SERVICE),
-    (_was_suspect_tried_alone, QuarantineCause.FAILURE),
-    (_will_rollback_bring_another_candidate, QuarantineCause.SUSPECT),
-    (_did_update_bring_another_candidate, QuarantineCause.SUSPECT),
-    (_other_version_in_spec_may_be_cause, QuarantineCause.SUSPECT),
-)
-
-
-def verdict_for(
-    failure: FailedUpdate, version: SecretVersion
-) -> BlamelessVerdict | QuarantineCause:
-    """Return the verdict on one version of a failed update.
-
-    The first matching rule in ``VERDICT_RULES`` decides. If none matches, the version is to blame.
-    """
-    for matches, outcome in VERDICT_RULES:
-        if matches(failure, version):
-            return outcome
-    return QuarantineCause.FAILURE
-
-
 def judge_failed_update(failure: FailedUpdate) -> None:
     """Record and report the verdict on each version of a failed update."""
     rollout, service = failure.rollout, failure.rollout.service
-    verdicts = [(verdict_for(failure, change.version), change) for change in failure.changes]
+    if failure.reverted and did_lost_node_stop_update(service, rollout.observed):
+        why = f"Swarm rolled {service.name} back for a task that was lost with its node"
+        for change in failure.changes:
+            records.drop_rollout_record_to_retry(rollout, change.version, Reason.NODE_LOST, why)
+        return
+    if failure.reverted:
+        rollout.reverted.update(change.secret for change in failure.changes)
+    blamed = [c.version for c in failure.changes if not _record_other_explanation(failure, c)]
     # Write the quarantines last. If the bridge crashed after writing only those, a blameless
     # version of the same update would seem to have failed alone.
-    for outcome, change in sorted(verdicts, key=lambda pair: isinstance(pair[0], QuarantineCause)):
-        version = change.version
-        binding = rollout.bindings[version.secret]
-        if failure.reverted and outcome != BlamelessVerdict.NODE_LOST:
-            rollout.reverted.add(binding.name)
-        match outcome:
-            case BlamelessVerdict.NODE_LOST:
-                why = f"Swarm rolled {service.name} back for a task that was lost with its node"
-                records.drop_rollout_record_to_retry(rollout, version, Reason.NODE_LOST, why)
-            case BlamelessVerdict.BYSTANDER:
-                why = f"Swarm rolled {service.name} back for another version, and this one comes"
-                records.drop_rollout_record_to_retry(
-                    rollout, version, Reason.SUPERSEDED, f"{why} again"
-                )
-            case BlamelessVerdict.NEVER_STARTED:
-                reason = reason_for_task_start_error(failure.start_error)
-                why = f"Swarm rolled the service back ({failure.start_error})"
-                cause = StartObstacle(reason, why, short_run=failure.short_run)
-                records.label_that_tasks_cannot_start(rollout, version, cause, is_rollback=True)
-                steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
-                rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
-            case BlamelessVerdict.TEMPLATE_CHANGED:
-                why = f"somebody else changed {service.name} during its roll ({failure.why})"
-                rollout.hold_rollout(binding.make_hold(Reason.CHANGED_MEANWHILE, why))
-            case BlamelessVerdict.LOCKED_OUT:
-                _defer_verdict_until_credential_works(failure, version)
-            case BlamelessVerdict.PROVEN:
-                _blame_service(failure, change)
-            case _:
-                _report_and_quarantine_version(failure, version, outcome)
+    for version in blamed:
+        _report_and_quarantine_version(failure, version, _cause_of_quarantine(failure, version))
+
+
+def _record_other_explanation(failure: FailedUpdate, change: SecretChange) -> bool:
+    """Record the first thing that shows a version to be blameless; return whether there is one."""
+    rollout, service, version = failure.rollout, failure.rollout.service, change.version
+    binding = rollout.bindings[version.secret]
+    if failure.start_error:
+        reason = reason_for_task_start_error(failure.start_error)
+        why = f"Swarm rolled the service back ({failure.start_error})"
+        cause = StartObstacle(reason, why, short_run=failure.short_run)
+        records.label_that_tasks_cannot_start(rollout, version, cause, is_rollback=True)
+        steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
+        rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
+    elif not (failure.reverted or any(c.matches_task_template(service) for c in failure.changes)):
+        why = f"somebody else changed {service.name} during its roll ({failure.why})"
+        rollout.hold_rollout(binding.make_hold(Reason.CHANGED_MEANWHILE, why))
+    elif credential := _invalid_credential_of_other_secret(failure, version):
+        _defer_verdict_until_credential_works(failure, version, credential)
+    elif not _is_version_proven(failure, version):
+        return False
+    elif failure.reverted and _did_update_bring_another_candidate(failure, version):
+        why = f"Swarm rolled {service.name} back for another version, and this one comes again"
+        records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
+    else:
+        _blame_service(failure, change)
+    return True
+
+
+def _cause_of_quarantine(failure: FailedUpdate, version: SecretVersion) -> QuarantineCause:
+    if _other_secret_may_be_cause(failure, version):
+        return QuarantineCause.SUSPECT
+    if failure.was_unhealthy_before:
+        return QuarantineCause.SERVICE
+    mark = version.quarantines.get(failure.rollout.service.id)
+    was_tried_alone = mark is not None and mark.tried
+    if not was_tried_alone and (
+        _will_rollback_bring_another_candidate(failure, version)
+        or _did_update_bring_another_candidate(failure, version)
+        or _other_version_in_spec_may_be_cause(failure, version)
+    ):
+        return QuarantineCause.SUSPECT
+    return QuarantineCause.FAILURE
 
 
 def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
@@ -338,13 +274,14 @@ def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
                 )
 
 
-def _defer_verdict_until_credential_works(failure: FailedUpdate, version: SecretVersion) -> None:
+def _defer_verdict_until_credential_works(
+    failure: FailedUpdate, version: SecretVersion, credential: SecretVersion
+) -> None:
     """Report the failure but blame no version, as another secret's credential may be invalid.
 
     ``version`` is judged once the service has a working credential for that other secret.
     """
-    rollout, credential = failure.rollout, _invalid_credential_of_other_secret(failure, version)
-    assert credential  # noqa: S101 - its rule has matched
+    rollout = failure.rollout
     message = (
         f"{failure.why}; that says nothing about {version.docker_name} while the credential of"
         f" {credential.docker_name} does not work"
@@ -369,7 +306,7 @@ def _report_and_quarantine_version(
     failure: FailedUpdate, version: SecretVersion, by: QuarantineCause
 ) -> None:
     rollout, why = failure.rollout, failure.why
-    if _was_service_unhealthy_before_update(failure, version):
+    if failure.was_unhealthy_before:
         why += ". The service was already unhealthy"
     rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
     everywhere = rollout.context.rollout.rolls_back_all and by == QuarantineCause.FAILURE
@@ -398,7 +335,7 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     if failure.reverted:
         # Without a mark the version would be rolled out again.
         is_newest = version in rollout.bindings[version.secret].target.versions[:1]
-        undecided = is_newest and _was_service_unhealthy_before_update(failure, version)
+        undecided = is_newest and failure.was_unhealthy_before
         records.quarantine(
             rollout, version, QuarantineCause.SERVICE, failure.why, undecided=undecided
         )
@@ -413,10 +350,8 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
     steps = steps_to_restart_if_swarm_gave_up(rollout)
     rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, steps)
     former = rollout.bindings[version.secret].target.version_before_rollback(service.id)
-    if former and version.order < former.order:
-        # An operator's rollback led here. The mark lets the service return to its former version.
-        records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
-    elif _did_version_become_good_without_service(rollout, change):
+    is_operators_choice = former and version.order < former.order
+    if is_operators_choice or _did_version_become_good_without_service(rollout, change):
         records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
 
 

@@ -12,6 +12,7 @@ from bridge.decide.rollout.binding.rollback import (
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import REASON_BY_QUARANTINE_CAUSE, last_rollout_event_at
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.availability import time_when_hidden_crash_loop_is_over
 from bridge.decide.rollout.situations.jobs import (
     scaled_to_zero_message,
     steps_to_declare_job_or_server,
@@ -19,7 +20,6 @@ from bridge.decide.rollout.situations.jobs import (
     update_to_start_forced_job,
 )
 from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
-from bridge.decide.rollout.situations.restarts import time_when_hidden_crash_loop_is_over
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.adoption import advice_for_adoption_quarantine
 from bridge.model.advice.step import (
@@ -260,14 +260,9 @@ def _secrets_that_may_cause_failure(rollout: ServiceRollout) -> set[str]:
     They are the secrets that were rolled last, and those with an unproven version or an invalid
     credential.
     """
-    names = _secrets_rolled_last(rollout)
-    for version in rollout.versions:
-        if (
-            not version.is_rollout_complete
-            or rollout.bindings[version.secret].has_invalid_credential
-        ):
-            names.add(version.secret)
-    return names
+    unproven = {version.secret for version in rollout.versions if not version.is_rollout_complete}
+    invalid = {name for name, binding in rollout.bindings.items() if binding.has_invalid_credential}
+    return _secrets_rolled_last(rollout) | unproven | invalid
 
 
 def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
@@ -426,10 +421,6 @@ def _steps_after_rollback_to_unused_version(binding: Binding, former: str) -> St
     return resume, *(step for step in usual if step.action != resume.action)
 
 
-def _has_live_task_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    return any(task.live and version.id in task.secret_ids for task in rollout.observed.tasks)
-
-
 def _describe_failed_version(
     rollout: ServiceRollout, binding: Binding, failed: SecretVersion
 ) -> str:
@@ -446,7 +437,7 @@ def _describe_failed_version(
     former = str(current.name)
     if current.identity.version >= failed.identity.version:
         former = current.docker_name  # the path has counted from 1 again
-    if _has_live_task_on_version(rollout, failed):
+    if any(task.live and failed.id in task.secret_ids for task in rollout.observed.tasks):
         return f"{text} The service is not yet back on {former}."
     if not on_service:
         return f"{text} The service is on {former}."

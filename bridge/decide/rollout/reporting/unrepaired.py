@@ -32,12 +32,7 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
     if not rollout.ready:
         return
     blocker = next(
-        (
-            binding
-            for binding in _bindings_not_being_updated(rollout)
-            if binding.names_removed_secret
-        ),
-        None,
+        (b for b in _bindings_not_being_updated(rollout) if b.names_removed_secret), None
     )
     if blocker is None:
         return
@@ -47,15 +42,11 @@ def hold_if_spec_has_removed_secret(rollout: ServiceRollout) -> None:
     )
     hold = _latest_hold_for_secret(blocker, rollout)
     if blocker.target.create or blocker.name in rollout.reverted or (hold and hold.waits):
-        rollout.defer_changes(
-            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
-        )
-        return
-    status = Shell(("vault-bridge", "status", blocker.name), only_shows=True)
-    steps = (Step(f"take the step that the status of {blocker.name} gives", status),)
-    rollout.defer_changes(
-        b.make_hold(Reason.SWARM_REFUSED, message, steps=steps) for b in rollout.ready
-    )
+        rollout.defer_update(Reason.WAITING_FOR_TURN, message, waits=True)
+    else:
+        status = Shell(("vault-bridge", "status", blocker.name), only_shows=True)
+        steps = (Step(f"take the step that the status of {blocker.name} gives", status),)
+        rollout.defer_update(Reason.SWARM_REFUSED, message, steps=steps)
 
 
 def report_failing_service_with_held_update(rollout: ServiceRollout) -> None:
@@ -154,7 +145,7 @@ def _describe_broken_spec(binding: Binding, rollout: ServiceRollout) -> str:
 
 
 def _bindings_not_being_updated(rollout: ServiceRollout) -> list[Binding]:
-    ready = {binding.name for binding in rollout.ready}
+    ready = rollout.ready_names
     return [binding for name, binding in rollout.bindings.items() if name not in ready]
 
 

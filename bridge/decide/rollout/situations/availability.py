@@ -1,4 +1,4 @@
-"""Says whether a service is down, and since when.
+"""Records a service's outages and restarts in labels, since Swarm's task history forgets them.
 
 Say that the only task of `api` never becomes healthy, and a deploy replaces it every two minutes.
 Swarm shows no failure, nor whether a replaced task had ever come up. So the leader records each
@@ -12,26 +12,52 @@ Swarm shows no failure, nor whether a replaced task had ever come up. So the lea
 
 That a start is late is only a guess, so this state is only reported. Rules that act ask
 ``Health.is_down``.
+
+An outage that began with the bridge's own update raises an alert.
+Say that `api` is up, and is about to get `db_v2`. The bridge first writes the *was-up label* on
+`db_v2`. If `api` is down while that label exists, its outage began with the update.
+
+The label stays until the service has stayed up again, whatever verdicts, rollbacks and further
+tries come in between. The tasks could not show how the outage began: a crash loop soon pushes the
+last healthy task out of Swarm's history.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import pairwise
 
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.services.retired import is_rolled_back_by_swarm
+from bridge.decide.services.start_times import measured_start_seconds
 from bridge.model.cycle.actions import Annotate
+from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
-from bridge.model.stored.outages import PeriodWithoutTask, ServiceUpBeforeUpdate
+from bridge.model.stored.outages import (
+    PeriodWithoutTask,
+    Restarts,
+    ServiceUpBeforeUpdate,
+    read_restarts,
+    write_restarts,
+)
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
 from bridge.model.swarm.task_history import RECOVERY_PERIOD, TaskOutcome
-from bridge.model.versions.labels import NO_TASK, WAS_UP
+from bridge.model.text.times import parse_seconds, timestamp
+from bridge.model.versions.labels import NO_TASK, RESTARTS, WAS_UP
 
 _START_TOLERANCE = 50.0
 """Seconds by which a start may outlast the expected one."""
 
 _MIN_GAP_TO_RECORD = 10.0
 """Seconds for which a service may be starting without a task before a label records that."""
+
+_MAX_TRACKED_SLOTS = 10
+
+_QUIET_INTERVALS = 3
+"""A loop is over once no restart has come for this many of its intervals between restarts."""
 
 _Labels = list[tuple[SecretVersion, str]]
 
@@ -42,7 +68,7 @@ def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate
     That label records a period without a running task. The time is None if the service is not down,
     has a running task again, or had one until the update that is running.
     """
-    stored = versions_with_label_about_service(rollout, NO_TASK)
+    stored = _versions_with_label(rollout, NO_TASK)
     if rollout.service.is_inconsistent or not (stored or rollout.status.lacks_tasks):
         return None, []
 
@@ -66,15 +92,15 @@ def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float
     An outage stays recorded until a task has run for ``RECOVERY_PERIOD``, and the corrected value
     often comes sooner. The result is None if there is no such update, or its start has gone wrong.
     """
-    labels = versions_with_label_about_service(rollout, WAS_UP)
+    labels = _versions_with_label(rollout, WAS_UP)
     up_at = max((ServiceUpBeforeUpdate.read(text).at for _, text in labels), default=down_since)
     if up_at <= down_since or up_at < rollout.health.last_failure_at or not rollout.is_in_progress:
         return None
-    due = task_start_deadline(rollout, up_at)
+    due = _task_start_deadline(rollout, up_at)
     return due if rollout.context.now < due else None
 
 
-def versions_with_label_about_service(rollout: ServiceRollout, prefix: str) -> _Labels:
+def _versions_with_label(rollout: ServiceRollout, prefix: str) -> _Labels:
     """Return each version that has the label ``<prefix><service id>``, with that label's value."""
     label = prefix + rollout.service.id
     return [
@@ -85,12 +111,11 @@ def versions_with_label_about_service(rollout: ServiceRollout, prefix: str) -> _
     ]
 
 
-def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
+def _task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     updates = [
-        ServiceUpBeforeUpdate.read(text)
-        for _, text in versions_with_label_about_service(rollout, WAS_UP)
+        ServiceUpBeforeUpdate.read(text) for _, text in _versions_with_label(rollout, WAS_UP)
     ]
     latest = max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(since))
     if latest.due is not None:
@@ -133,7 +158,7 @@ def _current_period_without_task(
             return gap
         return None
     gap = gap or _new_period_without_task(rollout)
-    due = task_start_deadline(rollout, gap.since)
+    due = _task_start_deadline(rollout, gap.since)
     if gap.is_down or rollout.health.is_down or now >= due:
         return PeriodWithoutTask(gap.since, is_down=True)
     rollout.wake += (gap.since + _MIN_GAP_TO_RECORD, due)
@@ -201,3 +226,199 @@ def _label_writes_for_period_without_task(
         yield Annotate.for_version(
             labelled_version, reason=Reason.SUPERSEDED, why=why, put={label: gap.write()}
         )
+
+
+def time_last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
+    """Return when the service was last up before its update to the version.
+
+    Return None if no label on the version records that.
+    """
+    labels = version.read_from.labels if version.read_from else {}
+    text = labels.get(WAS_UP + service_id)
+    return ServiceUpBeforeUpdate.read(text).at if text else None
+
+
+def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
+    """Return the ``WAS_UP`` label, which records that the service was up just before its update.
+
+    If the service is already down, an earlier update may have taken it down. Return a copy of that
+    update's label then. Return an empty dict if there is no label to copy, or if the service is a
+    job or has 0 replicas.
+    """
+    service = rollout.service
+    if service.runs_to_completion or not service.desired_tasks:
+        return {}
+    if _are_all_desired_tasks_up(rollout) and not rollout.health.loop:
+        start = measured_start_seconds(service, rollout.context)
+        return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
+    # Copy the label, since the version that has it may be pruned before the outage ends.
+    for version in binding.target.all_versions:
+        if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
+            return {WAS_UP + service.id: text}
+    return {}
+
+
+def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
+    """Note in the service's status whether its outage began with one of the bridge's updates.
+
+    If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
+    again, drop the labels that say it was up before the update.
+    """
+    labels = _versions_with_label(rollout, WAS_UP)
+    if not labels or rollout.service.is_inconsistent:
+        return
+    labelled = [version for version, _ in labels]
+    since = min(rollout.context.now, *(ServiceUpBeforeUpdate.read(text).at for _, text in labels))
+
+    if not _are_all_desired_tasks_up(rollout):
+        rollout.wake_when_tasks_are_steady(rollout.observed.tasks)
+        if _is_down_since_update(rollout, since, down_since) or _are_tasks_missing_due_to_failure(
+            rollout, labelled, since
+        ):
+            secrets = tuple(dict.fromkeys(version.secret for version in labelled))
+            rollout.status = replace(rollout.status, down_after=secrets)
+            _copy_was_up_label_to_current_credentials(rollout, labelled, since)
+    elif not (rollout.ready or rollout.is_in_progress or rollout.health.loop):
+        _drop_was_up_labels_after_recovery(rollout, labelled, since)
+
+
+def _is_down_since_update(
+    rollout: ServiceRollout, updated_at: float, down_since: float | None
+) -> bool:
+    if down_since is None:
+        return False
+    if rollout.context.now >= _task_start_deadline(rollout, updated_at):
+        return True
+    # The start gets its time if the service had only just come back, or has lost an old task.
+    failures = rollout.health.failures
+    return down_since >= updated_at and not any(task.created < updated_at for task in failures)
+
+
+def _copy_was_up_label_to_current_credentials(
+    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
+) -> None:
+    """Copy the ``WAS_UP`` label to the credentials that the service has after Swarm's rollback.
+
+    The label records that the service was up before the bridge's update. It is on the credential
+    that failed, which will soon be pruned.
+    """
+    if rollout.ready or rollout.notes:
+        return
+    secrets = {version.secret for version in labelled}
+    for version in rollout.versions:
+        if version.leased and version.secret in secrets and version not in labelled:
+            why = f"{rollout.service.name} is still down after its update"
+            put = {WAS_UP + rollout.service.id: timestamp(since)}
+            rollout.notes.append(
+                Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+            )
+
+
+def _drop_was_up_labels_after_recovery(
+    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
+) -> None:
+    service, tasks = rollout.service, rollout.observed.tasks
+    has_failed = any(version.has_failed for version in labelled)
+    has_failed |= service.update in ROLLED_BACK  # a lost credential leaves the version unblamed
+    if has_failed:  # older tasks may be up only thanks to their open connections
+        tasks = tuple(task for task in tasks if task.created >= since)
+    if not rollout.have_tasks_stayed_up(tasks, min(1, service.desired_tasks)):
+        rollout.wake_when_tasks_are_steady(tasks)
+        return
+    why = f"{service.name} has stayed up since its update"
+    drop = frozenset({WAS_UP + service.id})
+    for version in labelled:
+        rollout.notes.append(
+            Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+        )
+
+
+def _are_all_desired_tasks_up(rollout: ServiceRollout) -> bool:
+    return rollout.health.slots_up + rollout.status.resting >= rollout.service.desired_tasks
+
+
+def _are_tasks_missing_due_to_failure(
+    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
+) -> bool:
+    """Return whether tasks are missing because of a failure, not just a ``stop-first`` update."""
+    if not rollout.is_in_progress or rollout.status.phase == Phase.FAILED:
+        return True
+    # A task from before the update may be stopped or fail for a cause of its own.
+    version_ids = {version.id for version in labelled}
+    for task in rollout.health.failures:
+        if task.state_at > since and (task.created >= since or task.secret_ids & version_ids):
+            return True
+    if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
+        return True
+    # Swarm may keep no ended task, and one that never becomes healthy may not end at all.
+    for version in labelled:
+        stopped_at = version.failed_or_blocked_at(rollout.service.id)
+        if stopped_at and parse_seconds(stopped_at) > since:
+            return True
+    return False
+
+
+def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None:
+    """Return when a crash loop that Swarm's short task history hides will count as over.
+
+    Two restarts in one slot count as a loop. The history no longer shows the earlier restart, so
+    its time is read from a label. Return None if there is no such loop.
+    """
+    version = _version_to_label(rollout)
+    if version is None:
+        return None
+    expiries = []
+    for times in _with_new_restarts(_stored_restarts(rollout, version), rollout).values():
+        for earlier, later in pairwise(times):
+            # The loop is over once its next restart is long overdue.
+            quiet = max(RECOVERY_PERIOD, _QUIET_INTERVALS * (later - earlier))
+            expiries.append(min(later + quiet, earlier + RECENT_FAILURE_SECONDS))
+    return max((at for at in expiries if at > rollout.context.now), default=None)
+
+
+def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
+    """Yield label writes that record task restarts which Swarm's task history is too short for.
+
+    Say that its limit is below 3, and `api` is in a crash loop. Each read then shows only one young
+    task. The leader stores that task's creation time, so that every process recognises the next
+    young task as a further restart. No version is blamed on this evidence.
+    """
+    for rollout in rollouts:
+        service, version = rollout.service, _version_to_label(rollout)
+        if version is None or service.is_inconsistent:
+            continue
+        stored = _stored_restarts(rollout, version)
+        restarts = _with_new_restarts(stored, rollout)
+        if restarts != stored:
+            why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
+            put = {RESTARTS + service.id: write_restarts(restarts)}
+            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
+def _version_to_label(rollout: ServiceRollout) -> SecretVersion | None:
+    """Return the version that stores a server's restarts; None without an unexplained restart."""
+    if not (rollout.health.unexplained_restarts and rollout.service.is_server):
+        return None
+    return min(rollout.versions, key=lambda version: version.secret, default=None)
+
+
+def _stored_restarts(rollout: ServiceRollout, version: SecretVersion) -> Restarts:
+    """Return the service's recent restarts since its latest update, as stored in a label."""
+    service, context = rollout.service, rollout.context
+    labels = context.swarm.secret_by_id[version.id].labels
+    since = max(service.update_started, context.now - RECENT_FAILURE_SECONDS)
+    restarts = {}
+    for slot, times in read_restarts(labels.get(RESTARTS + service.id, "{}")).items():
+        if recent := tuple(time for time in times if time > since):
+            restarts[slot] = recent
+    return restarts
+
+
+def _with_new_restarts(stored: Restarts, rollout: ServiceRollout) -> Restarts:
+    """Return the last two restart times of each slot, from the label and the present tasks."""
+    restarts = dict(stored)
+    for task in rollout.health.unexplained_restarts:
+        slot = str(task.slot or task.node)
+        if slot in restarts or len(restarts) < _MAX_TRACKED_SLOTS:
+            restarts[slot] = tuple(sorted({*restarts.get(slot, ()), task.created})[-2:])
+    return restarts

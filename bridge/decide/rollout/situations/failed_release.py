@@ -79,16 +79,9 @@ def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:
     A request for any one of its secrets is enough, because all secrets share the next update.
     """
     updated_at = rollout.service.update_started or rollout.service.written
-    for binding in rollout.bindings.values():
-        for version in binding.target.versions:
-            request = version.operator_request
-            if (
-                request
-                and request.do == RequestCommand.RETRY
-                and parse_seconds(request.at) > updated_at
-            ):
-                return True
-    return False
+    versions = (v for binding in rollout.bindings.values() for v in binding.target.versions)
+    requests = filter(None, (version.operator_request for version in versions))
+    return any(r.do == RequestCommand.RETRY and parse_seconds(r.at) > updated_at for r in requests)
 
 
 def _may_release_fail_because_of_secret(
@@ -104,9 +97,8 @@ def _may_release_fail_because_of_secret(
         return True  # the release may need a secret that the service has yet to get
     if any(version.id in task.secret_ids for task in release.former):
         return False
-    for change in rollout.status.changes:
-        if change.version == version:
-            return not change.was_unhealthy  # else the release has failed without that version too
+    if record := version.open_rollout_record(rollout.service.id):
+        return not record.unhealthy  # else the release has failed without that version too
     return not version.is_rollout_complete
 
 
@@ -117,9 +109,7 @@ def _steps_for_failed_release(rollout: ServiceRollout) -> Steps:
     and settings too. The advice then leaves that command out. If the command still helps, return no
     steps, so that the usual advice applies.
     """
-    service = rollout.service
-    is_resumed = any(change.matches_task_template(service) for change in rollout.status.changes)
-    if not (is_resumed or service.last_write_scaled):
+    if not (rollout.is_latest_update_by_bridge or rollout.service.last_write_scaled):
         return ()
     logs, *others = USUAL_STEPS[Reason.RELEASE_FAILED]
     deploy, *rest = (step for step in others if not isinstance(step.action, Shell))

@@ -34,7 +34,7 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
     )
     if no_node.partly and is_urgent:
         return None  # the tasks on the other nodes need it
-    if binding.is_rollback and not has_task_on_current_version(rollout, binding):
+    if binding.is_rollback and not rollout.runs_on(binding.current):
         return None  # it takes back an update of which no task runs
     # A new credential is no such repair: it would expire unused too, and add a waiting task.
     repairs_spec = binding.has_lost_file or (binding.damage and not binding.has_invalid_credential)
@@ -42,14 +42,6 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
         return None  # there is no task to lose
     message = f"it is not updated, since Swarm could not place a new task ({no_node.why})"
     return binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message)
-
-
-def has_task_on_current_version(rollout: ServiceRollout, binding: Binding) -> bool:
-    """Return whether a task runs on the version in the service's spec."""
-    version = binding.current
-    if version is None:
-        return False
-    return any(task.running and version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
 def _leaves_alias_for_baked_version(binding: Binding) -> bool:
@@ -70,11 +62,9 @@ def has_no_node_to_try_version_on(rollout: ServiceRollout, version: SecretVersio
         return False
     if version.is_rolling_to(service.id) and not version.is_blocked_for(service.id):
         return False  # its new task may only be waiting for the old one's port or memory
-    for task in rollout.observed.tasks:
-        has_started = task.prepared or task.exited_by_itself
-        if has_started and version.id in task.secret_ids:
-            return False  # that task gives the verdict
-    return True
+    # A task that has started gives the verdict.
+    started = (task for task in rollout.observed.tasks if task.prepared or task.exited_by_itself)
+    return not any(version.id in task.secret_ids for task in started)
 
 
 def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
@@ -84,33 +74,24 @@ def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion)
     )
 
 
-def report_unplaced_tasks(rollout: ServiceRollout) -> None:
-    """Report a service whose tasks no node can take, or that has old tasks on paused nodes."""
-    _report_down_for_lack_of_node(rollout)
-    if rollout.service.kind == ServiceMode.GLOBAL:
-        _hold_if_paused_nodes_keep_old_tasks(rollout)
-
-
-def _hold_if_paused_nodes_keep_old_tasks(rollout: ServiceRollout) -> None:
+def hold_if_paused_nodes_keep_old_tasks(rollout: ServiceRollout) -> None:
     """Add a hold if a global service still runs an old version of a secret on a paused node.
 
     No update replaces a task on a paused node. Swarm does so only once the node is active again.
     """
     service = rollout.service
-    for binding in rollout.bindings.values():
-        version = binding.current
-        if version is None:
-            continue
-        if not paused_nodes_skipped_by_update(
-            service, rollout.observed.tasks, frozenset({version.id})
-        ):
-            continue
-        if no_node := rollout.context.swarm.why_unschedulable(service):
+    if service.kind != ServiceMode.GLOBAL:
+        return
+    no_node = rollout.context.swarm.why_unschedulable(service)
+    for version in rollout.versions:
+        wanted = frozenset({version.id})
+        if no_node and paused_nodes_skipped_by_update(service, rollout.observed.tasks, wanted):
             message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"
+            binding = rollout.bindings[version.secret]
             rollout.hold_rollout(binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message))
 
 
-def _report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
+def report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
     """Report a service that has no task because no node can take one.
 
     This applies even while somebody else's update, which cannot finish, is in progress.
