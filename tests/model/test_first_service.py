@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from bridge.decide.rollout.first_service import FirstServices
+from bridge.decide.rollout.scheduler import FirstServices
 from tests.model.harness.runs import in_batches, run, run_batch
 from tests.model.models.deploy_models import Deploys
 from tests.model.models.files_model import Files
