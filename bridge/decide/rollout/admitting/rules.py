@@ -42,6 +42,8 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
     until `db_v2` has run, or has failed and `api` has its tasks on `db_v1` again.
     """
+    if any(change.record.repairs for change in rollout.status.changes):
+        return  # the spec of its old tasks is broken, and no place to return to
     if _replaces_open_version(rollout) and _would_update_risk_working_tasks(rollout):
         yield from _hold_until_open_rollout_has_finished(rollout)
 
