@@ -65,7 +65,7 @@ def _a_release_fails_on_the_revoked_value(record):
 def _a_second_secret_meets_a_wrong_leak(record):
     row = record.row
     has_company = (row.secret, row.value, row.neighbour) == ("leak", "wrong", "second-key")
-    return has_company and _updates_take_minutes(record)
+    return has_company and (_updates_take_minutes(record) or row.time_to_fail > 300)
 
 
 def _deploys_bring_a_revoked_second_secret_back(record):
@@ -110,7 +110,14 @@ def _looks_healthy_after_a_seal(record):
 def _updates_take_minutes(record):
     row = record.row
     is_slow = row.check == "slow-start" or row.update == "monitor-180s"
-    return is_slow and len(record.updates) > 1
+    follows_a_restart = (row.event, row.begins) == ("force", "before")
+    return is_slow and len(record.updates) + follows_a_restart > 1
+
+
+def _deploys_cut_a_second_secret_short(record):
+    row = record.row
+    has_company = row.is_leased and (row.value, row.neighbour) == ("wrong", "second-key")
+    return has_company and (row.check, row.event) == ("slow-start", "deploys")
 
 
 def _deploys_keep_a_service_down(record):
@@ -212,6 +219,12 @@ ACCEPTED = (
         "Several updates take turns, and Swarm needs minutes for each.",
         _updates_take_minutes,
         {"an end": 900},
+    ),
+    Accepted(
+        "A second secret takes its turn between two wrong credentials. Each update takes ten"
+        " minutes, and deploys start it again.",
+        _deploys_cut_a_second_secret_short,
+        {"an end": 1200},
     ),
     Accepted(
         "A deploy or `--force` replaces a task that is still starting, so the bridge's update"

@@ -89,6 +89,22 @@ CASES = {
 }
 
 WITH_EXCEPTIONS = {
+    "the first rollback of a service that is down brings the cure along": (
+        "3-tasks,start-first,check-30-10-10,unhealthy,leak,second-key-revoked,force,"
+        "after-10s,forces"
+    ),
+    "two secrets wait for a slow restart, and then share an update": (
+        "3-tasks,monitor-180s,3-attempts,slow-start,one-probe,pool,no-alias,second-key,"
+        "force,redeploys"
+    ),
+    "a second secret gets its turn between wrong credentials and deploys": (
+        "3-tasks,monitor-180s,slow-start,exits-0,pool-12m,role,wrong,second-key,deploys,"
+        "after-10s,forces"
+    ),
+    "a second secret gets its try after a leak's slow failure": (
+        "3-tasks,rollback,3-attempts,check-30-10-10,unhealthy,pool,leak,wrong,second-key,"
+        "deploy,after-10s,redeploys"
+    ),
     "a repeated rollback brings the cure along": (
         "start-first,check-30-10-10,unhealthy,leak,second-key-revoked,force,during"
     ),
