@@ -12,11 +12,11 @@ from bridge import encode
 from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
-from bridge.check.restarts import check_for_harmful_restarts
 from bridge.check.service_settings import (
     Json,
     advice_to_survive_wrong_value,
     check_bake,
+    check_for_harmful_restarts,
     check_for_redis_server,
     check_images_are_pinned,
     rollout_safety_advice,

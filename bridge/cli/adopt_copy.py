@@ -30,6 +30,7 @@ from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.placement import Node
+from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import (
@@ -102,15 +103,11 @@ def copy_values(
 
 def _values_by_vault_path(
     values: list[ValueInUse], names: Collection[str]
-) -> dict[Source, list[ValueInUse]]:
+) -> dict[Source, tuple[ValueInUse, ...]]:
     """Return the paths of the named entries with all their values: a path is written only once."""
-    paths: dict[Source, list[ValueInUse]] = {
-        value.secret.source: [] for value in values if not names or value.secret.name in names
-    }
-    for value in values:
-        if value.secret.source in paths:
-            paths[value.secret.source].append(value)
-    return paths
+    by_path = group_by_key((value.secret.source, value) for value in values)
+    named = (value.secret.source for value in values if not names or value.secret.name in names)
+    return {source: by_path[source] for source in named}
 
 
 def _warn_of_paths_in_default_mount(paths: Collection[Source], vault: VaultSettings) -> None:

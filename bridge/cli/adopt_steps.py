@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
 from typing import Any
 
-from bridge.check.restarts import check_for_harmful_restarts
+from bridge.check.service_settings import check_for_harmful_restarts
 from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration

@@ -22,11 +22,6 @@ if TYPE_CHECKING:
     from bridge.setup.stack_file import Stack
 
 
-@click.group()
-def config() -> None:
-    """Show the configuration as one file, or write entries for existing secrets."""
-
-
 @command
 @click.option("--resolved", is_flag=True, help="Fill in environment variables and defaults.")
 @click.pass_obj
@@ -266,5 +261,8 @@ def schema() -> None:
     click.echo(json.dumps(json_schema(), indent=2, ensure_ascii=False))
 
 
-for _command in (show, convert, schema):
-    config.add_command(_command)
+config = click.Group(
+    "config",
+    [show, convert, schema],
+    help="Show the configuration as one file, or write entries for existing secrets.",
+)

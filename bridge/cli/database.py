@@ -60,11 +60,6 @@ def _add_shared_click_options(function: Callable[..., None]) -> Callable[..., No
     return function
 
 
-@click.group()
-def database() -> None:
-    """Print a script that lets Vault create a database's users, or one that ends that."""
-
-
 @command
 @_add_shared_click_options
 @click.pass_obj
@@ -114,5 +109,8 @@ def _print_script(
         click.echo(script, nl=False)
 
 
-database.add_command(setup)
-database.add_command(leave)
+database = click.Group(
+    "database",
+    [setup, leave],
+    help="Print a script that lets Vault create a database's users, or one that ends that.",
+)

@@ -6,7 +6,7 @@ import os
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -97,7 +97,8 @@ def _verify_evidence_log(
 ) -> tuple[ChainVerdict, list[str]]:
     """Return the verdict, and notes on the checks that were made."""
     paths = files or _configured_audit_files(configuration)
-    log_exists = bool(files) or _file_exists(paths[0])
+    with _reading(paths[0]):
+        log_exists = bool(files) or Path(paths[0]).exists()
     try:
         # Before the log: a running bridge writes each record before it moves the head.
         head, head_note = _read_audit_head_from_swarm(configuration, offline=offline)
@@ -218,41 +219,33 @@ def _configured_audit_files(configuration: Configuration | None) -> tuple[str, .
     if audit is None or not audit.file:
         raise NoEvidence("no file is named, and the configuration has no `audit.file`")
     audit_file = Path(audit.file)
-    try:
+    files = []
+    with _reading(str(audit_file.parent)), suppress(FileNotFoundError, NotADirectoryError):
         # Unlike `glob`, this does not take a folder that it may not list for an empty one.
         files = [f for f in audit_file.parent.iterdir() if f.name.startswith(audit_file.name)]
-    except (FileNotFoundError, NotADirectoryError):
-        files = []
-    except OSError as error:
-        raise _unreadable_file_error(str(audit_file.parent), error) from None
     return tuple(sorted(map(str, files))) or (audit.file,)
 
 
-def _file_exists(name: str) -> bool:
+@contextmanager
+def _reading(name: str) -> Iterator[None]:
+    """Turn an ``OSError`` in the block into ``NoEvidence``."""
     try:
-        return Path(name).exists()
+        yield
     except OSError as error:
-        raise _unreadable_file_error(name, error) from None
-
-
-def _unreadable_file_error(name: str, error: OSError) -> NoEvidence:
-    message = f"{name} cannot be read ({error.strerror})"
-    if isinstance(error, PermissionError):
-        return NoEvidence(message, hint="run this as root, or name a copy that you may read")
-    return NoEvidence(message)
+        is_denied = isinstance(error, PermissionError)
+        hint = "run this as root, or name a copy that you may read" if is_denied else ""
+        raise NoEvidence(f"{name} cannot be read ({error.strerror})", hint=hint) from None
 
 
 def _read_log_lines(files: tuple[str, ...]) -> Iterator[EvidenceLine]:
 
     for name in files:
-        try:
+        with _reading(name):
             if name == "-":
                 yield from lines_of("stdin", read_json_lines(sys.stdin.buffer))
                 continue
             with open_log(Path(name)) as stream:
                 yield from lines_of(name, read_json_lines(stream))
-        except OSError as error:
-            raise _unreadable_file_error(name, error) from None
 
 
 def _lines_of_instance(
@@ -342,10 +335,8 @@ def _open_signature_verifier(
     if public_key:
         from bridge.evidence.public_key import signature_check_from_keys
 
-        try:
+        with _reading(public_key):
             content = read_text(public_key).encode()
-        except OSError as error:
-            raise _unreadable_file_error(public_key, error) from None
         yield signature_check_from_keys(content, public_key), f"the public key in {public_key}"
     elif (
         configuration and not offline and (audit := configuration.settings.audit) and audit.transit
@@ -364,9 +355,7 @@ def _open_signature_verifier(
 
 def _signature_notes(verdict: ChainVerdict, verifier: str) -> list[str]:
     """Return a note on how much of the chain is signed; none without a verifier."""
-    if not verifier:
-        return []
-    if verdict.has_skipped_checks and not verdict.signed:
+    if not verifier or (verdict.has_skipped_checks and not verdict.signed):
         return []
     if not verdict.signed:
         return [f"no record has a signature that is valid by {verifier}"]

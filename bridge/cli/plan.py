@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from bridge.cli.output import write_atomically
 from bridge.cli.shared import STDIO, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
 
@@ -87,7 +88,13 @@ def plan(
     max_in_flight = desired.rollout.max_services_in_flight(forecast.counts["roll"])
     if out:
         file = PlanFile.of(desired.instance, desired.digest, timestamp(at), forecast.changes)
-        _write_plan(out, file.write())
+
+        if out == STDIO:
+            click.echo(file.write(), nl=False)
+        elif not out.parent.is_dir():
+            raise click.UsageError(f"{out}: there is no folder {out.parent}")
+        else:
+            write_atomically(out, file.write().encode(), 0o600)
     if options.as_json:
         print_json(plan_json(planned, forecast) | {"vault": vault_data_origin_json(snapshot)})
     elif form == "markdown":
@@ -101,18 +108,6 @@ def plan(
     if exit_on_changes and forecast.changes:
         sys.exit(Exit.CHANGES)
     sys.exit(exit_code(forecast))
-
-
-def _write_plan(out: Path, text: str) -> None:
-    """Write a plan to a file that only its owner can read, or to stdout."""
-    from bridge.cli.output import write_atomically
-
-    if out == STDIO:
-        click.echo(text, nl=False)
-    elif not out.parent.is_dir():
-        raise click.UsageError(f"{out}: there is no folder {out.parent}")
-    else:
-        write_atomically(out, text.encode(), 0o600)
 
 
 def _plan_written_message(out: Path, *, from_local_bridge: bool) -> str:

@@ -19,7 +19,6 @@ from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
 
 if TYPE_CHECKING:
-    from bridge.decide.commands.selection import SecretSelection
     from bridge.model.cycle.plan import Plan
     from bridge.model.cycle.plan_file import PlanFile
 
@@ -99,7 +98,10 @@ def sync(
             status.close(timeout=LEADER_LEASE_TTL)  # no later cycle would write the status
     is_answered = finished
     if plan and names:
-        plan = _selected_part_of_plan(SecretSelection(configuration.desired, names), plan)
+        selection = SecretSelection(configuration.desired, names)
+        for name in selection.names_without_status(plan):
+            say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
+        plan = selection.filter_plan(plan, time.time())
         # Another secret's slow rollout does not fail this one's pipeline.
         is_answered = finished or (plan.finished and not loop.is_stopped)
     _print_result(options, plan, finished=is_answered, leader=loop.leader)
@@ -110,13 +112,6 @@ def sync(
         )
     code = sync_exit_code(plan) if plan else Exit.HELD
     sys.exit(code if is_answered else max(code, Exit.HELD))
-
-
-def _selected_part_of_plan(selection: SecretSelection, plan: Plan) -> Plan:
-    """Return the selected part of a plan, after a note on each name that it leaves out."""
-    for name in selection.names_without_status(plan):
-        say(f"Note: {name} is not mirrored until a service's label asks for it.", err=True)
-    return selection.filter_plan(plan, time.time())
 
 
 def _print_result(options: Options, plan: Plan | None, *, finished: bool, leader: str) -> None:

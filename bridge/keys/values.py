@@ -7,6 +7,7 @@ quotes the input.
 from __future__ import annotations
 
 import re
+from functools import partial
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
@@ -25,10 +26,33 @@ from bridge.keys.locations import (
 from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
-from bridge.model.text.times import UNITS
 from bridge.model.versions.names import MAX_INSTANCE, NAME_RULE, is_valid_name
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
+
+
+AUTO = "auto"
+NEVER = "never"
+
+
+def _matching(pattern: str, rule: str) -> AfterValidator:
+    """Return a validator for a text that must match a pattern; ``rule`` is its error."""
+
+    def validate(value: str) -> str:
+        if not re.fullmatch(pattern, value, re.ASCII):
+            raise ValueError(rule)
+        return value
+
+    return AfterValidator(validate)
+
+
+def _parse_duration_or_word(word: str, shortest: str, value: object) -> float | str:
+    if isinstance(value, str) and value.strip() == word:
+        return word
+    try:
+        return _at_least(shortest, duration(value))
+    except ValueError as error:
+        raise ValueError(f"{error}; or `{word}`") from None
 
 
 def _unquote_int(value: object) -> object:
@@ -37,37 +61,10 @@ def _unquote_int(value: object) -> object:
     return int(text) if text.isascii() and text.isdigit() else value
 
 
-def _validate_interval(seconds: float) -> float:
-    if seconds < UNITS["ms"] * 100:
-        raise ValueError("100ms at least")
+def _at_least(shortest: str, seconds: float) -> float:
+    if seconds < duration(shortest):
+        raise ValueError(f"{shortest} at least")
     return seconds
-
-
-def _parse_poll_interval(value: object) -> float | str:
-    if isinstance(value, str) and value.strip() == AUTO:
-        return AUTO
-    try:
-        return _validate_interval(duration(value))
-    except ValueError as error:
-        raise ValueError(f"{error}; or `{AUTO}`") from None
-
-
-AUTO = "auto"
-
-
-def _parse_max_age(value: object) -> float | str:
-    if isinstance(value, str) and value.strip() == NEVER:
-        return NEVER
-    try:
-        seconds = duration(value)
-    except ValueError as error:
-        raise ValueError(f"{error}; or `{NEVER}`") from None
-    if seconds < 1:
-        raise ValueError("1s at least")
-    return seconds
-
-
-NEVER = "never"
 
 
 def _parse_file_mode(value: object) -> int:
@@ -109,15 +106,6 @@ def _parse_role_name(value: str) -> str:
     if not role or "/" in role:
         raise ValueError("the role's name alone is needed, without its API path")
     return role
-
-
-def _parse_policy_name(value: str) -> str:
-    if not re.fullmatch(r"\w(?:[\w.-]*\w)?", value, re.ASCII):
-        raise ValueError(
-            "a name has letters, digits, `_`, `-` and `.`, and begins and ends with a letter or"
-            " digit"
-        )
-    return value.lower()  # as Vault stores it
 
 
 def _validate_probe_url(value: str) -> str:
@@ -190,18 +178,6 @@ def _parse_url_scheme(value: str) -> str:
     return scheme
 
 
-def _validate_service_name(value: str) -> str:
-    if not re.fullmatch(r"[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?", value):
-        raise ValueError("this cannot be the name of a Swarm service")
-    return value
-
-
-def _validate_service_pattern(value: str) -> str:
-    if not re.fullmatch(r"[a-zA-Z0-9_.*?\[\]!-]+", value):
-        raise ValueError("the name of a service is needed, or a pattern as in shop_*")
-    return value
-
-
 def _string_schema_with_pattern(pattern: str, **keywords: Any) -> WithJsonSchema:
     return WithJsonSchema({"type": "string", "pattern": pattern, **keywords})
 
@@ -211,17 +187,17 @@ Duration = Annotated[
     BeforeValidator(duration),
     _string_schema_with_pattern(r"^ *([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+$"),
 ]
-Interval = Annotated[Duration, AfterValidator(_validate_interval)]
+Interval = Annotated[Duration, AfterValidator(partial(_at_least, "100ms"))]
 PollInterval = Annotated[
     float | str,
-    BeforeValidator(_parse_poll_interval),
+    BeforeValidator(partial(_parse_duration_or_word, AUTO, "100ms")),
     _string_schema_with_pattern(
         rf"^ *({AUTO}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["10s"]
     ),
 ]
 MaxAge = Annotated[
     float | str,
-    BeforeValidator(_parse_max_age),
+    BeforeValidator(partial(_parse_duration_or_word, NEVER, "1s")),
     _string_schema_with_pattern(
         rf"^ *({NEVER}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["90d"]
     ),
@@ -257,14 +233,26 @@ FileTarget = Annotated[str, AfterValidator(read_target)]
 """A secret's file name in the container; unrelated to ``decide.versions.target.SecretTarget``."""
 Name = Annotated[str, AfterValidator(_validate_secret_or_file_name)]
 Instance = Annotated[str, AfterValidator(_validate_instance_name)]
-ServiceName = Annotated[str, AfterValidator(_validate_service_name)]
-ServicePattern = Annotated[str, AfterValidator(_validate_service_pattern)]
+ServiceName = Annotated[
+    str,
+    _matching(r"[a-zA-Z0-9]([\w.-]*[a-zA-Z0-9])?", "this cannot be the name of a Swarm service"),
+]
+ServicePattern = Annotated[
+    str, _matching(r"[\w.*?\[\]!-]+", "the name of a service is needed, or a pattern as in shop_*")
+]
 VaultPath = Annotated[str, AfterValidator(vault_path)]
 VaultFolder = Annotated[str, AfterValidator(_parse_vault_folder)]
 AuthMount = Annotated[str, AfterValidator(_parse_auth_mount)]
 Scheme = Annotated[str, AfterValidator(_parse_url_scheme)]
 Role = Annotated[str, Field(min_length=1), AfterValidator(_parse_role_name)]
-Policy = Annotated[str, AfterValidator(_parse_policy_name)]
+Policy = Annotated[
+    str,
+    _matching(
+        r"\w(?:[\w.-]*\w)?",
+        "a name has letters, digits, `_`, `-` and `.`, and begins and ends with a letter or digit",
+    ),
+    AfterValidator(str.lower),  # as Vault stores it
+]
 Address = Annotated[str, AfterValidator(http_address)]
 VaultAddress = Annotated[str, AfterValidator(vault_address)]
 ProxyUrl = Annotated[str, AfterValidator(proxy_url)]

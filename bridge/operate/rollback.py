@@ -56,7 +56,11 @@ def choose_rollback_target(
             raise RequestRefused(message, hint=advice_without_rollback_target(name, versions))
         request = replace(request, to=former.identity.version, secret=former.docker_name)
     elif isinstance(to, str):
-        request = replace(request, to=_version_number(to, name, versions), secret=to)
+        named = next((version for version in versions if version.docker_name == to), None)
+        if named is None:
+            available = ", ".join(version.docker_name for version in versions) or "none"
+            raise RequestRefused(f"{to} is no version of {name}; there are: {available}")
+        request = replace(request, to=named.identity.version, secret=to)
     else:
         request = replace(request, to=to)
 
@@ -192,18 +196,6 @@ def _require_usable_rollback_target(
         message = f"version {to} of {name} was removed from the swarm"
         raise RequestRefused(message, hint=advice_without_rollback_target(name, versions[:1]))
     return target
-
-
-def _version_number(docker_name: str, name: str, versions: Sequence[SecretVersion]) -> int:
-    """Return the version number of a Docker secret.
-
-    Raises ``RequestRefused`` if it is no version.
-    """
-    named = next((version for version in versions if version.docker_name == docker_name), None)
-    if named is None:
-        available = ", ".join(version.docker_name for version in versions) or "none"
-        raise RequestRefused(f"{docker_name} is no version of {name}; there are: {available}")
-    return named.identity.version
 
 
 def _rollback_hint_for_deleted_version(

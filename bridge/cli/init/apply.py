@@ -37,9 +37,9 @@ from bridge.model.text.times import duration_text
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.report.policy import rules
-from bridge.setup.first_config import Answers
-from bridge.setup.stack import (
+from bridge.setup.first_config import (
     PREFIX,
+    Answers,
     login_secret_names_by_purpose,
 )
 

@@ -122,12 +122,6 @@ def operator_token(address: str) -> str:
         ) from None
 
 
-def environment_without_unused_agent_address() -> dict[str, str]:
-    """Return the environment without an agent's address, if it has the server's too."""
-    unused = _read_vault_variables().unused_address
-    return {name: value for name, value in os.environ.items() if name != unused}
-
-
 def client_certificate_settings() -> dict[str, str]:
     """Return the files of the operator's client certificate as keys below ``vault``."""
     settings = _read_vault_variables().settings
@@ -185,7 +179,10 @@ def vault_settings_for_operator(
     vault = replace(vault, cert_file=cert, key_file=key)
     if not (given.networks and environment_names_other_vault_address(answers.address)):
         return vault
-    own = vault_from_environment(environment_without_unused_agent_address())
+    # An agent's address is left out, if the environment has the server's too.
+    unused = _read_vault_variables().unused_address
+    environ = {name: value for name, value in os.environ.items() if name != unused}
+    own = vault_from_environment(environ)
     say(f"Vault: reached at {own.address}; the bridge will use {vault.address}", err=True)
     if given.has_token_option and not given.yes:
         _confirm_destination_of_token(own.address, answers.address)

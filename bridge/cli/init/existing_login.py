@@ -19,8 +19,7 @@ from bridge.config import Configuration
 from bridge.errors import ConfigError, SwarmError
 from bridge.keys.values import docker_host
 from bridge.model.configuration.settings import DockerSettings
-from bridge.setup.first_config import Answers
-from bridge.setup.stack import PREFIX, login_secret_names_by_purpose
+from bridge.setup.first_config import PREFIX, Answers, login_secret_names_by_purpose
 
 if TYPE_CHECKING:
     from bridge.servers.swarm import Swarm

@@ -21,8 +21,7 @@ from bridge.config import Configuration
 from bridge.errors import SwarmError
 from bridge.runtime.processes import this_container, was_started_by_launcher
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.setup.first_config import HTTP_CONFIG_LINE, Answers
-from bridge.setup.stack import PREFIX, stack_text
+from bridge.setup.first_config import HTTP_CONFIG_LINE, PREFIX, Answers, stack_text
 from bridge.sidecar import publishing
 from bridge.sidecar.guarding import is_guarded, stack_with_guard
 from bridge.sidecar.launcher import MODE, PYTHON, Launcher

@@ -34,10 +34,11 @@ from bridge.config.yaml_file import parse_yaml_text
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.report.policy import rules
 from bridge.report.policy.script import default_policy_name_advice
-from bridge.setup.first_config import Answers, config_text
-from bridge.setup.stack import (
+from bridge.setup.first_config import (
     PREFIX,
+    Answers,
     commands_to_create_login_secrets,
+    config_text,
     login_secret_names_by_purpose,
     stack_text,
 )

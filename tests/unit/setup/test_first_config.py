@@ -21,14 +21,12 @@ from bridge.setup.first_config import (
     PROXY_ADDRESS,
     Answers,
     InitialSecret,
-    config_text,
-    yaml_scalar,
-)
-from bridge.setup.stack import (
     commands_to_create_login_secrets,
+    config_text,
     documented_stack_text,
     login_secret_names_by_purpose,
     stack_text,
+    yaml_scalar,
 )
 from bridge.sidecar.publishing import PORT
 from bridge.sources.database.source import DatabaseRole

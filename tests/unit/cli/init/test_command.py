@@ -13,7 +13,7 @@ from bridge.cli import cli
 from bridge.cli.init import questions
 from bridge.config import load
 from bridge.errors import ConfigError
-from bridge.setup.stack import documented_stack_text
+from bridge.setup.first_config import documented_stack_text
 from bridge.sidecar.guarding import is_guarded
 from bridge.sources.kv.source import KvPath
 from tests.unit.cli.init_options import ADDRESS, NONE
