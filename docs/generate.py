@@ -18,7 +18,7 @@ from bridge.errors import Exit
 from bridge.report.log.schema import log_event_table_lines, log_field_table_lines, log_schema
 from bridge.report.metrics.definitions import METRICS, Metric
 from bridge.report.policy.engine import engine_calls_table
-from bridge.setup.stack import documented_stack_text
+from bridge.setup.first_config import documented_stack_text
 from docs.man_page import man_page
 from docs.pictures import pictures
 from docs.reason_steps import ranks_page, with_steps

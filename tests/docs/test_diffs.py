@@ -9,8 +9,7 @@ import pytest
 import yaml
 
 from bridge.config import load
-from bridge.setup.first_config import Answers, InitialSecret, config_text
-from bridge.setup.stack import stack_text
+from bridge.setup.first_config import Answers, InitialSecret, config_text, stack_text
 from tests.docs.diffs import file_of, patched
 from tests.docs.pages import bash, blocks, script_of
 from tests.support.lab import ROOT

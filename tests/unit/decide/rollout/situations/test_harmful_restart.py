@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.restarts import check_for_harmful_restarts
+from bridge.check.service_settings import check_for_harmful_restarts
 from bridge.model.configuration.desired import ServiceRule
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
 from bridge.model.reasons import Reason
