@@ -10,7 +10,6 @@ from typing import Any, TypeVar
 
 from bridge import encode
 from bridge.check.causes import cause_key_for_refused_content
-from bridge.check.jobs import check_for_unknown_service_kind, check_jobs, check_worker
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.service_settings import (
     Json,
@@ -18,7 +17,10 @@ from bridge.check.service_settings import (
     check_bake,
     check_for_harmful_restarts,
     check_for_redis_server,
+    check_for_unknown_service_kind,
     check_images_are_pinned,
+    check_jobs,
+    check_worker,
     rollout_safety_advice,
 )
 from bridge.check.stacks import (

@@ -6,12 +6,13 @@ The copy connects with the operator's own rights.
 from __future__ import annotations
 
 import os
+import tarfile
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import asdict
 from functools import partial
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import IO, Any
 
 import click
@@ -22,12 +23,12 @@ from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
 from bridge.cli.wait.environment import open_vault_with_user_token
 from bridge.config import Configuration, load
 from bridge.config.docker_context import docker_settings_from_environment
-from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths
-from bridge.config.yaml_file import yaml_text_with_key_added
-from bridge.errors import Exit
+from bridge.config.yaml_file import read_with_includes, yaml_text_with_key_added
+from bridge.errors import Exit, SwarmError
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
+from bridge.model.content.payload import MAX_BYTES, Concealed
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.placement import Node
 from bridge.model.swarm.view import group_by_key
@@ -45,14 +46,9 @@ from bridge.operate.copy_values import (
 from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.sidecar.engine import SOCKET
+from bridge.sidecar.engine import SOCKET, open_engine
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import read_stack
-from bridge.sidecar.task_files import (
-    read_archives,
-    read_local_task_files,
-    shell_command_to_archive_secret_files,
-)
 
 
 def copy_values(
@@ -274,3 +270,58 @@ def _environment_with_stack_vault_variables() -> dict[str, str]:
     stack = read_stack(Launcher.of(os.environ).stack_file, os.environ)
     others = {k: v for k, v in os.environ.items() if not k.startswith(("VAULT_", "BAO_"))}
     return {**others, **stack.environment}
+
+
+def _secret_path_below_docker_root_dir(container: str, secret_id: str) -> str:
+    return f"containers/{container}/mounts/secrets/{secret_id}"
+
+
+def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Iterator[Concealed]:
+    """Yield each local task's file with a value. One may be cut off, or be an error message.
+
+    An engine keeps each running container's secrets below its data folder. That copy needs root,
+    but nothing from the container's image. `docker cp` does not see a secret's file.
+    """
+    for task in value.files:
+        file = Path(
+            data_folder, _secret_path_below_docker_root_dir(task.container, value.docker.id)
+        )
+        with suppress(OSError):
+            yield Concealed(file.read_bytes())
+    if not host.startswith("unix://"):
+        return  # that client has neither the TLS nor the ssh settings of the configuration
+    for task in value.files:
+        # The engine refuses if the container is on another node.
+        with suppress(SwarmError), open_engine(host, timeout=30) as engine:
+            # As the file's owner: without capabilities, root may not read it.
+            yield Concealed(engine.output_of(task.container, ["cat", task.file], task.uid))
+
+
+def shell_command_to_archive_secret_files(values: Iterable[ValueInUse], this_node: str) -> str:
+    """Return a shell command that prints the engines' copies of values, as tar archives."""
+    files_by_node: dict[str, list[str]] = {}
+    for value in values:
+        # With a pattern, the command still works after the task has restarted.
+        file = _secret_path_below_docker_root_dir("*", encode.shell(value.docker.id))
+        files_by_node.setdefault(value.files[0].node, []).append(file)
+    commands = []
+    for node, files in sorted(files_by_node.items()):
+        script = 'cd "$(docker info -f {{.DockerRootDir}})" && tar -cf - ' + " ".join(files)
+        shell = "sudo sh" if node == this_node else encode.shell("ssh", f"root@{node}", "sh")
+        commands.append(f"echo {encode.shell(script)} | {shell}")
+    return f"{{ {'; '.join(commands)}; }}" if commands[1:] else commands[0]
+
+
+def read_archives(stream: IO[bytes]) -> dict[str, Concealed]:
+    """Return the files in a stream of tar archives by name, up to any damage."""
+    files = {}
+    with (
+        suppress(tarfile.TarError),
+        tarfile.open(fileobj=stream, mode="r|", ignore_zeros=True) as archive,
+    ):
+        for member in archive:
+            if not member.isfile() or member.size > MAX_BYTES:
+                continue
+            if content := archive.extractfile(member):
+                files[PurePosixPath(member.name).name] = Concealed(content.read())
+    return files

@@ -12,7 +12,7 @@ from bridge.check.service_settings import check_for_harmful_restarts
 from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration
-from bridge.config.include import read_with_includes
+from bridge.config.yaml_file import read_with_includes
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.versions.adoption import adoptable_docker_secrets, why_not_adoptable
 from bridge.encode.yaml import inline

@@ -77,7 +77,7 @@ def run_checks(
     """Run all checks, and give each finding its line in the configuration."""
     from bridge.check import Finding, Level
     from bridge.check import check as check_all
-    from bridge.config.include import read_with_includes
+    from bridge.config.yaml_file import read_with_includes
 
     findings = list(
         check_all(configuration.desired, configuration.settings, time.time(), values=values)

@@ -67,7 +67,7 @@ def complete_unmapped_names(
 def _completions_within_timeout(
     context: click.Context, prefix: str, names_for_config: Callable[[str], Iterable[str]]
 ) -> list[CompletionItem]:
-    import bridge.config.include  # noqa: F401 - on a busy machine, this alone exceeds the timeout
+    import bridge.config.yaml_file  # noqa: F401 - on a busy machine, this alone exceeds the timeout
 
     options = context.obj
     file = (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
@@ -88,7 +88,7 @@ def _configured_secret_names(file: str) -> Iterator[str]:
 
     The names of a tree's secrets are in no file, so they are read from the swarm.
     """
-    from bridge.config.include import read_with_includes
+    from bridge.config.yaml_file import read_with_includes
 
     data = read_with_includes(file).data
     yield from data.get("secrets") or ()

@@ -38,11 +38,13 @@ from bridge.sidecar.checks import downgrade_unreachable_database
 from bridge.sidecar.deployment import (
     GENERATED_MARKER,
     Deployment,
+    configuration_diff,
+    describe_undeployed_edit,
     ids_of_configs_created_by_deploy,
     remove_unused_configs,
+    text_diff,
     write_secret_files,
 )
-from bridge.sidecar.edits import configuration_diff, describe_undeployed_edit, text_diff
 from bridge.sidecar.engine import open_engine
 from bridge.sidecar.launcher import MODE, Launcher
 from bridge.sidecar.progress import ExpectedDeployment, wait_for_deploy

@@ -14,10 +14,11 @@ from bridge.sidecar.checks import check_stack, with_network_hint_if_unreachable
 from bridge.sidecar.deployment import (
     CONFIG_PATH_IN_TASK,
     Deployment,
+    describe_undeployed_edit,
     export_stack_environment,
+    has_hand_made_secret_named_like_entry,
     write_secret_files,
 )
-from bridge.sidecar.edits import describe_undeployed_edit, has_hand_made_secret_named_like_entry
 from bridge.sidecar.engine import OperatorEngine, container_spec, mounted_secrets, open_engine
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stand_in import join_deployed_networks, join_networks

@@ -16,7 +16,6 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.defaults import apply_defaults
 from bridge.config.docker_context import docker_settings_from_environment
-from bridge.config.include import read_with_includes
 from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
 from bridge.config.schema import reserved_path_excludes
@@ -32,7 +31,7 @@ from bridge.config.secrets import (
     source_section_of,
 )
 from bridge.config.validation_errors import problems_from_pydantic
-from bridge.config.yaml_file import YamlDocument
+from bridge.config.yaml_file import YamlDocument, read_with_includes
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables

@@ -408,16 +408,9 @@ def secret_model(kinds: tuple[AnyKind, ...]) -> type[Secret]:
 
 
 def source_section_of(secret: Secret, kinds: tuple[AnyKind, ...]) -> tuple[AnyKind, Model]:
-    """Return a secret's kind of source and its section.
-
-    Raises:
-        LookupError: The secret names no source, which the rules between keys report.
-    """
-    for kind in kinds:
-        section = getattr(secret, kind.key)
-        if section is not None:
-            return kind, section
-    raise LookupError("no kind")
+    """Return the kind of source of a valid secret, and its section."""
+    kind = next(kind for kind in kinds if getattr(secret, kind.key) is not None)
+    return kind, getattr(secret, kind.key)
 
 
 def _expand_allow_services_short_forms(value: object) -> object:

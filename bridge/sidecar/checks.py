@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from bridge.config.include import read_with_includes
-from bridge.config.yaml_file import parse_yaml_text
+from bridge.config.yaml_file import parse_yaml_text, read_with_includes
 from bridge.encode import shell
 from bridge.errors import Exit
 from bridge.model.reporting.findings import Finding, Level

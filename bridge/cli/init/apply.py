@@ -12,10 +12,6 @@ import click
 
 from bridge import encode
 from bridge.cli.init import environment
-from bridge.cli.init.existing_login import (
-    ExistingLogin,
-    operator_swarm_client,
-)
 from bridge.cli.init.grant import (
     SECRET_ID,
     CredentialStore,
@@ -30,6 +26,10 @@ from bridge.cli.init.questions import (
     InitOptions,
     credential_files,
     on_terminal,
+)
+from bridge.cli.init.stack import (
+    ExistingLogin,
+    operator_swarm_client,
 )
 from bridge.cli.output import say
 from bridge.config import Configuration

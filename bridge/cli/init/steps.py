@@ -13,17 +13,17 @@ import click
 from bridge import encode
 from bridge.cli.init import environment
 from bridge.cli.init import stack as init_stack
-from bridge.cli.init.existing_login import (
-    ExistingLogin,
-    find_existing_login,
-    login_secret_names_in_stack_file,
-)
 from bridge.cli.init.questions import (
     InitOptions,
     absolute_path_or_empty,
     answers_from_configuration,
     collect_answers,
     refuse_conflicting_options,
+)
+from bridge.cli.init.stack import (
+    ExistingLogin,
+    find_existing_login,
+    login_secret_names_in_stack_file,
 )
 from bridge.cli.output import file_has_content, say, write_atomically
 from bridge.cli.shared import Options, print_json

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.jobs import check_jobs
+from bridge.check.service_settings import check_jobs
 from bridge.model.reporting.findings import Level
 from bridge.model.swarm.service import ServiceMode
 from tests.support.builders import desired_of, secret_of, service_of, wanted, world_of

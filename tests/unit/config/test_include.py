@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from bridge.config import Configuration, load
-from bridge.config.include import read_with_includes
 from bridge.config.one_file import merged_configuration, to_yaml
+from bridge.config.yaml_file import read_with_includes
 from bridge.errors import ConfigError
 from bridge.model.configuration.desired import FileFields
 from tests.unit.config.samples import ROOT

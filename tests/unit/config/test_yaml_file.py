@@ -13,7 +13,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from bridge.cli import cli
-from bridge.config import include, load, yaml_parser
+from bridge.config import load, yaml_file, yaml_parser
 from bridge.config.yaml_file import parse_yaml_text, read
 from bridge.errors import ConfigError
 from tests.support.lab import ROOT
@@ -185,7 +185,7 @@ def test_included_files_in_utf_16_in_a_folder_that_looks_like_a_pattern(tmp_path
 
 
 def test_included_files_share_the_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(include, "MAX_VALUES", 20)
+    monkeypatch.setattr(yaml_file, "MAX_VALUES", 20)
     (tmp_path / "main.yaml").write_text(_VAULT + "include: ['*.yml']")
     for name in "ab":
         (tmp_path / f"{name}.yml").write_text(_SECRET.replace("db", name))

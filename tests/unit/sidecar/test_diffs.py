@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.sidecar.edits import configuration_diff
+from bridge.sidecar.deployment import configuration_diff
 
 OLD = """\
 # Written by init.

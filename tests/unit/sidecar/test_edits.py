@@ -6,8 +6,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.sidecar.deployment import DeployOrigin, config_content, digest_of_file_contents
-from bridge.sidecar.edits import describe_undeployed_edit, has_hand_made_secret_named_like_entry
+from bridge.sidecar.deployment import (
+    DeployOrigin,
+    config_content,
+    describe_undeployed_edit,
+    digest_of_file_contents,
+    has_hand_made_secret_named_like_entry,
+)
 from bridge.sidecar.launcher import Launcher
 from tests.support.builders import wanted
 

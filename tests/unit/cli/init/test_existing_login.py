@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.cli.init import existing_login
+from bridge.cli.init import stack as init_stack
 from tests.unit.sidecar.initialised import init
 
 
@@ -25,7 +25,7 @@ def test_commands_are_printed_unless_the_login_exists(
     swarm = Mock()
     swarm.secrets.return_value = [{"Spec": {"Name": name}} for name in secrets]
     swarm.services.return_value = [{"Spec": {"Name": name}} for name in services]
-    monkeypatch.setattr(existing_login, "operator_swarm_client", lambda _: swarm)
+    monkeypatch.setattr(init_stack, "operator_swarm_client", lambda _: swarm)
     init(tmp_path, "--auth", method)
     output = init(tmp_path, "--existing", "--guard").stdout
     assert ("The login exists" in output) == exists
