@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.check.jobs import check_for_unknown_service_kind
+from bridge.check.service_settings import check_for_unknown_service_kind
 from bridge.model.configuration.desired import (
     ServiceRule,
 )
