@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
-
 from rich.cells import cell_len
 from rich.text import Text
 
@@ -29,7 +26,12 @@ def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> T
         width, height: Columns and lines of the terminal.
     """
     max_lines = max(1, height - _SPARE_LINES)
-    others = list(_waiting_lines(progress))[: max(1, max_lines // 2)]
+    others = [f"{progress.error}; it is tried again"] if progress.error else []
+    others += progress.waits
+    if turns := progress.turns:
+        verb = "wait for their turn" if turns[1:] else "waits for its turn"
+        others.append(f"{counted(len(turns), 'service')} {verb}: {abbreviated_list(turns)}")
+    others = others[: max(1, max_lines // 2)]
     room = max(1, max_lines - len(others))
     rolls = list(progress.rolls.values())
     if len(rolls) > room:
@@ -44,21 +46,6 @@ def live_lines(progress: LiveProgress, now: float, width: int, height: int) -> T
     for line in lines:
         line.truncate(max(1, width - 1), overflow="ellipsis")
     return Text("\n").join(lines)
-
-
-def _waiting_lines(progress: LiveProgress) -> Iterator[str]:
-    """Yield the lines of the live display that say what the command is waiting for.
-
-    The error of a failed cycle comes first, and the services that wait for their turn come last.
-    """
-    if progress.error:
-        yield f"{progress.error}; it is tried again"
-    yield from progress.waits
-    if progress.turns:
-        verb = "waits for its turn" if len(progress.turns) == 1 else "wait for their turn"
-        yield (
-            f"{counted(len(progress.turns), 'service')} {verb}: {abbreviated_list(progress.turns)}"
-        )
 
 
 def name_column_width(progress: LiveProgress, width: int) -> int:
@@ -79,23 +66,14 @@ def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Tex
     if roll.is_rollback or (roll.finished_at is not None and not roll.succeeded):
         mark, style = "x", FAILED
     took = _duration((now if roll.finished_at is None else roll.finished_at) - roll.began)
-    line = Text.assemble((mark, style), f" {_fit_name(roll.service, names)}")
-    move = _SAME_NAME.sub(r"\1 -> \3", roll.move)
-    text = f"  {_task_counts(roll):<{max(tasks, _MIN_TASKS_WIDTH)}}  {took:>5}  {move}"
+    name = roll.service
+    if cell_len(name) > names:  # the middle is cut, since names often differ at the end
+        tail = (names - 1) // 2
+        name = f"{name[: names - 1 - tail]}…{name[-tail:]}"
+    line = Text.assemble((mark, style), f" {name:<{names}}")
+    text = f"  {_task_counts(roll):<{max(tasks, _MIN_TASKS_WIDTH)}}  {took:>5}  {roll.move}"
     line.append(text + (f" ({roll.note})" if roll.note else ""))
     return line
-
-
-_SAME_NAME = re.compile(r"((\S+_)v\d+) -> \2(v\d+)")
-"""Matches a text such as ``db_v1 -> db_v2``, which is shortened to ``db_v1 -> v2``."""
-
-
-def _fit_name(name: str, width: int) -> str:
-    """Pad or shorten a name to ``width``. The middle is cut, as names often differ at the end."""
-    if cell_len(name) <= width:
-        return f"{name:<{width}}"
-    tail = (width - 1) // 2
-    return f"{name[: width - 1 - tail]}…{name[-tail:]}"
 
 
 def _task_counts(roll: RollProgress) -> str:

@@ -13,10 +13,11 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.history import VersionHistory
+from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_seconds
 from bridge.report.terminal.rows import abbreviated_list
 
 
@@ -25,7 +26,7 @@ class RollProgress:
     """The progress of one service's rollout, as the live display shows it.
 
     Attributes:
-        move: The old and the new Docker secrets, as in ``db_v1 -> db_v2``.
+        move: The old and the new Docker secrets, as in ``db_v1 -> v2``.
         began: When it began, seconds since the epoch.
         new: Tasks that run with the new secrets.
         old: Tasks that have yet to be replaced.
@@ -161,29 +162,19 @@ def _rollout_progress_by_service(
     rolls: dict[str, RollProgress] = {}
     for name, conditions in services.items():
         service, condition = swarm.service_by_name.get(name), _most_relevant_condition(conditions)
-        begun = (
-            _versions_being_rolled_to(service, conditions, swarm, instance)
-            if service and condition
-            else []
-        )
-        if service and condition and begun:
+        if service is None or condition is None:
+            continue
+        # A secret that has left the configuration may still have an open rollout record.
+        begun = [
+            v for v in swarm.versions_rolling_to(instance, service.id) if v.secret in conditions
+        ]
+        begun = [version for version in begun if version.id in service.secret_ids] or begun
+        if begun:
             roll, former = _rollout_progress(service, condition, begun, swarm), before.get(name)
             if roll.is_rollback and former:
                 roll = replace(roll, move=former.move, began=former.began)
             rolls[name] = roll
     return rolls
-
-
-def _versions_being_rolled_to(
-    service: Service, secrets: Collection[str], swarm: SwarmView, instance: str
-) -> list[SecretVersion]:
-    """Return the versions that a service is being rolled to.
-
-    Only versions of the secrets named in ``secrets`` count. A secret that was removed from the
-    configuration may still have an open rollout record, which must be ignored.
-    """
-    begun = [m for m in swarm.versions_rolling_to(instance, service.id) if m.secret in secrets]
-    return [version for version in begun if version.id in service.secret_ids] or begun
 
 
 def _rollout_progress(
@@ -192,18 +183,16 @@ def _rollout_progress(
     targets = frozenset(version.id for version in begun)
     service_tasks = swarm.tasks_by_service.get(service.id, ())
     tasks = progress_of(service, service_tasks, targets)
-    moves = [
-        VersionHistory(m).describe_rollout(service.id, swarm.versions_of(m.instance, m.secret))
-        for m in begun
-    ]
+    records = [version.records[service.id] for version in begun]
     # Tasks that failed before the previous update belong to an earlier roll.
-    since = max(move.previous_update for move in moves)
+    since = max(record.started for record in records)
     failed = [task for task in service_tasks if task.id in tasks.failed and task.state_at >= since]
-    is_rollback = any(move.failed for move in moves)
+    moves, follow_failure = zip(*(_move_to(v, service.id, swarm) for v in begun), strict=True)
+    is_rollback = any(follow_failure)
     return RollProgress(
         service=service.name,
-        move=", ".join(move.text for move in moves),
-        began=max(move.started for move in moves),
+        move=", ".join(moves),
+        began=max(parse_seconds(record.at) for record in records),
         new=len(tasks.good),
         old=tasks.stale,
         stopping=tasks.others - tasks.stale,
@@ -212,39 +201,52 @@ def _rollout_progress(
         targets=targets,
         is_rollback=is_rollback,
         bakes=condition.phase == Phase.BAKING,
-        note=_progress_note(condition, is_rollback=is_rollback),
+        note="failed, is rolled back" if is_rollback else _progress_note(condition),
     )
 
 
-def _most_relevant_condition(conditions: _ServiceConditions) -> ServiceCondition | None:
-    """Pick the condition that best describes a service, which has one for each of its secrets.
+def _move_to(version: SecretVersion, service_id: str, swarm: SwarmView) -> tuple[str, bool]:
+    """Return a text such as ``db_v1 -> v2``, and whether the rollout rolls back from a failure.
 
-    That is the first one in the state ``Rolling``, or else the first that is not ``Synced``. The
-    result is None if all are ``Synced``.
+    The text is then about the move that has failed.
     """
-    unsynced = (c for c in conditions.values() if c.state != State.SYNCED)
-    return max(unsynced, key=lambda c: c.state == State.ROLLING, default=None)
+    record = version.records[service_id]
+    if before := dict.fromkeys(str(reference["SecretName"]) for reference in record.before):
+        return f"{', '.join(before)} -> {version.name.short}", False
+    if not record.is_rollback:
+        return f"add {version.docker_name}", False
+    quarantined = [
+        (other, quarantine)
+        for other in swarm.versions_of(version.instance, version.secret)
+        if other.order > version.order and (quarantine := other.quarantine_for(service_id))
+    ]
+    if not quarantined:
+        return version.docker_name, False
+    left, latest = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
+    if latest.by == QuarantineCause.OPERATOR:
+        return f"{left.docker_name} -> {version.name.short}", False
+    return f"{version.docker_name} -> {left.name.short}", True
 
 
-def _condition_explaining_failure(conditions: _ServiceConditions) -> ServiceCondition | None:
-    """Return the condition that explains why a service's rollout did not succeed.
-
-    A service has a condition for each of its secrets. One in the state ``Degraded`` is preferred.
-    """
-    failed = (c for c in conditions.values() if c.state == State.DEGRADED)
-    return next(failed, None) or _most_relevant_condition(conditions)
-
-
-def _progress_note(condition: ServiceCondition, *, is_rollback: bool) -> str:
-    if is_rollback:
-        return "failed, is rolled back"
+def _progress_note(condition: ServiceCondition) -> str:
     if condition.state == State.DEGRADED:
         return "failed"
     ordinary = (Reason.ROLLING, Reason.NEW_VERSION, Reason.BAKING, Reason.CONVERGED)
-    return (
-        ""
-        if condition.state != State.ROLLING or condition.reason in ordinary
-        else condition.message
+    is_notable = condition.state == State.ROLLING and condition.reason not in ordinary
+    return condition.message if is_notable else ""
+
+
+def _most_relevant_condition(
+    conditions: _ServiceConditions, preferred: State = State.ROLLING
+) -> ServiceCondition | None:
+    """Pick the condition that best describes a service, which has one for each of its secrets.
+
+    That is the first in the ``preferred`` state, or else the first that is ``Rolling``, or else the
+    first that is not ``Synced``. The result is None if all are ``Synced``.
+    """
+    unsynced = (c for c in conditions.values() if c.state != State.SYNCED)
+    return max(
+        unsynced, key=lambda c: (c.state == preferred, c.state == State.ROLLING), default=None
     )
 
 
@@ -265,12 +267,20 @@ def _finished_rolls(
         if current and (current.targets == roll.targets or not done):
             # Still rolling. A rollback or a newer version continues an unfinished roll as one.
             continue
-        worst = _condition_explaining_failure(services.get(name, {}))
+        worst = _most_relevant_condition(services.get(name, {}), State.DEGRADED)
         succeeded = done and not roll.is_rollback
         new = roll.desired if succeeded else roll.new
         note = "" if succeeded else "rolled back" if done else worst.reason if worst else "given up"
-        finished = replace(roll, new=new, old=0, stopping=0, bakes=False)
-        yield replace(finished, note=note, finished_at=now, succeeded=succeeded)
+        yield replace(
+            roll,
+            new=new,
+            old=0,
+            stopping=0,
+            bakes=False,
+            note=note,
+            finished_at=now,
+            succeeded=succeeded,
+        )
 
 
 def _services_waiting_for_their_turn(
